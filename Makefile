@@ -55,11 +55,10 @@ test:
 	go test ./...
 
 # The packages that start goroutines.
-RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./variants/compare/... ./auth/accounts/... \
-	./web/gateway/... ./embedded/... ./internal/app/... ./internal/base/lifecycle ./internal/base/usercode \
-	./internal/logcopy/backup ./internal/engine/... ./internal/http/... ./internal/kafka/txn ./internal/readside/... \
-	./internal/security/... ./internal/telemetry/... ./personaldata/... ./internal/processor/... ./internal/publish \
-	./internal/embedded/...
+RACE_PACKAGES = ./auth/accounts/... ./consumers/... ./extras/embedded/... ./extras/personaldata/... ./gateway/... \
+	./internal/app/... ./internal/base/lifecycle ./internal/base/usercode ./internal/config/datadir \
+	./internal/deployment ./internal/devserver/... ./internal/http/... ./internal/kafka/txn ./internal/readmodel/... \
+	./internal/security/... ./internal/telemetry/... ./producer/... ./query/... ./topology ./variants/compare/...
 
 # integration/application runs whole applications on embedded servers. The other packages run only their tests without
 # servers.

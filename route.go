@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 )
 
 // RouteHandler handles the requests of a [Route]. It is called concurrently.

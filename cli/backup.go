@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/app/backup"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/progress"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 )
 
 type backupCmd struct {

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/cdnow"
+	"github.com/cqrsflow/cqrsflow/internal/app/cdnow"
 )
 
 // The tests of package cdnow are here, because a test binary of their own would link the whole library again.

@@ -4,8 +4,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/tool"
 )
 
 // These constants choose the defaults in subcommand.Settings.Load. Only `cqrsflow dev` uses devDefaults.

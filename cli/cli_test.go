@@ -19,10 +19,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
+	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -283,7 +283,7 @@ func brokers(t *testing.T) string {
 		t.Fatal(err)
 	}
 
-	embedded.LimitByPartition(c)
+	kafkaserver.LimitByPartition(c)
 	t.Cleanup(c.Close)
 	return strings.Join(c.ListenAddrs(), ",")
 }

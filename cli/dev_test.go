@@ -20,12 +20,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
-	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -144,7 +144,7 @@ func (r *running) await(text string) {
 		case <-r.stdout.news:
 		case code := <-r.ended:
 			r.ended <- code
-			if strings.Contains(r.stderr.String(), postgres.ErrNoBinaries.Error()) &&
+			if strings.Contains(r.stderr.String(), pgserver.ErrNoBinaries.Error()) &&
 				os.Getenv("CQRSFLOW_INTEGRATION") != "require" {
 				r.t.Skipf("PostgreSQL is not installed and could not be downloaded:\n%s", r.stderr)
 			}

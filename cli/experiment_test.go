@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/examples/shop/shoppers"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/tool"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 	"github.com/cqrsflow/cqrsflow/internal/wire"

@@ -15,13 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/inbound"
-	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/personaldata"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated pages in docs")

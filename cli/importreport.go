@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
-	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
+	"github.com/cqrsflow/cqrsflow/internal/app/backup"
+	"github.com/cqrsflow/cqrsflow/internal/app/progress"
 )
 
 // printImportReport prints the result of an import from another event store: the counts, and the adjustments that

@@ -5,7 +5,7 @@ import (
 	"io"
 	"net/url"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 

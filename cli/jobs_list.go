@@ -6,7 +6,7 @@ import (
 	"maps"
 	"net/url"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 

@@ -8,8 +8,8 @@ import (
 	"io"
 	"os"
 
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 

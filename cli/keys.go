@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 )
 
 // keysCmd creates key files, for use in Kubernetes Secrets or volume mounts. It needs no server and no settings.

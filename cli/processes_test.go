@@ -16,7 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -54,7 +54,7 @@ func (s *server) serving() bool {
 func TestProcessesShareHostAndDirectory(t *testing.T) {
 	testmode.RequireFull(t)
 	t.Parallel()
-	db, err := postgres.Start(t.Context(), postgres.Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	db, err := pgserver.Start(t.Context(), pgserver.Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,16 +8,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/consumers/replies"
-	"github.com/cqrsflow/cqrsflow/embedded"
 	sample "github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/extras/console"
+	"github.com/cqrsflow/cqrsflow/extras/embedded"
+	"github.com/cqrsflow/cqrsflow/extras/otlp"
+	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/internal/app/cdnow"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cdnow"
-	"github.com/cqrsflow/cqrsflow/otlp"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
-	"github.com/cqrsflow/cqrsflow/web/console"
-	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 // allParts returns the parts of cmd/cqrsflow, without its own subcommands.

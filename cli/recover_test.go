@@ -21,9 +21,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -175,11 +175,11 @@ func mirror(t *testing.T, cl *kgo.Client, from, to string) (events int) {
 func TestRecover(t *testing.T) {
 	testmode.RequireFull(t)
 	t.Parallel()
-	sql, err := postgres.Start(t.Context(), postgres.Config{
+	sql, err := pgserver.Start(t.Context(), pgserver.Config{
 		DataDir: t.TempDir(),
 		Logger:  slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
-	if errors.Is(err, postgres.ErrNoBinaries) && os.Getenv("CQRSFLOW_INTEGRATION") != "require" {
+	if errors.Is(err, pgserver.ErrNoBinaries) && os.Getenv("CQRSFLOW_INTEGRATION") != "require" {
 		t.Skipf("PostgreSQL is not installed and could not be downloaded: %v", err)
 	}
 	if err != nil {
@@ -193,7 +193,7 @@ func TestRecover(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	embedded.LimitByPartition(c)
+	kafkaserver.LimitByPartition(c)
 	t.Cleanup(c.Close)
 	settings := func(prefix string) []string {
 		return []string{

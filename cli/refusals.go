@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 type refusalsCmd struct {
@@ -72,8 +72,8 @@ func (c *refusalsCmd) params(env *subcommand.Env) (url.Values, error) {
 }
 
 // fetch joins the pages up to the limit.
-func (c *refusalsCmd) fetch(env *subcommand.Env) (apicore.RefusalList, error) {
-	all := apicore.RefusalList{Items: []apicore.Refusal{}}
+func (c *refusalsCmd) fetch(env *subcommand.Env) (api.RefusalList, error) {
+	all := api.RefusalList{Items: []api.Refusal{}}
 	params, err := c.params(env)
 	if err != nil {
 		return all, err
@@ -91,7 +91,7 @@ func (c *refusalsCmd) fetch(env *subcommand.Env) (apicore.RefusalList, error) {
 
 	for limit := cmp.Or(int(c.Limit), math.MaxInt); len(all.Items) < limit; {
 		params.Set("limit", strconv.Itoa(min(pageSize, limit-len(all.Items))))
-		var page apicore.RefusalList
+		var page api.RefusalList
 		if err := subcommand.API(settings).Call(ctx, http.MethodGet, "/v1/refusals", params, nil, &page); err != nil {
 			return all, err
 		}
@@ -109,7 +109,7 @@ func (c *refusalsCmd) fetch(env *subcommand.Env) (apicore.RefusalList, error) {
 	return all, nil
 }
 
-func printRefusals(w io.Writer, list apicore.RefusalList) {
+func printRefusals(w io.Writer, list api.RefusalList) {
 	if len(list.Items) == 0 {
 		fmt.Fprintln(w, "No refused command matches.")
 		return
@@ -144,7 +144,7 @@ func printRefusals(w io.Writer, list apicore.RefusalList) {
 // explainMissing returns a more helpful error than err if a stream does not exist, but has refused commands.
 func (f *streamFlags) explainMissing(env *subcommand.Env, err error) error {
 	problem, isProblem := errors.AsType[*subcommand.Problem](err)
-	if !isProblem || problem.Code != string(apicore.CodeNotFound) {
+	if !isProblem || problem.Code != string(api.CodeNotFound) {
 		return err
 	}
 

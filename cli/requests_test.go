@@ -20,9 +20,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -149,7 +149,7 @@ func newTestSystem(t *testing.T, prog *program.Program, options ...kfake.Opt) *t
 	cluster, err := kfake.NewCluster(slices.Concat(options, []kfake.Opt{kfake.NumBrokers(1), noDelay})...)
 	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
-	embedded.LimitByPartition(cluster)
+	kafkaserver.LimitByPartition(cluster)
 
 	environ := []string{
 		"CQRSFLOW_KAFKA_BROKERS=" + cluster.ListenAddrs()[0],
@@ -191,7 +191,7 @@ func (s *testSystem) servePurchase() string {
 	t := s.t
 	t.Helper()
 	testmode.RequireServers(t)
-	db, err := postgres.Start(t.Context(), postgres.Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	db, err := pgserver.Start(t.Context(), pgserver.Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	defer func() { _ = db.Close() }()
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ports"
@@ -110,7 +110,7 @@ func TestServeWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	embedded.LimitByPartition(c)
+	kafkaserver.LimitByPartition(c)
 	t.Cleanup(c.Close)
 	expectReason("waiting: ", "missing topics: cqrsflow.user.commands", "topology apply")
 

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/consumers/registry"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
-	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 func TestSettingsAreDocumented(t *testing.T) {

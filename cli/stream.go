@@ -12,8 +12,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 type streamCmd struct {
@@ -69,7 +69,7 @@ type streamShowCmd struct {
 const pageSize = 200
 
 func (c *streamShowCmd) Run(env *subcommand.Env) error {
-	api, path, err := c.open(env, "stream show")
+	client, path, err := c.open(env, "stream show")
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 			Items  []json.RawMessage `json:"items"`
 			Cursor string            `json:"cursor"`
 		}
-		if err := api.Call(env.Ctx, "GET", path+"/events", query, nil, &page); err != nil {
+		if err := client.Call(env.Ctx, "GET", path+"/events", query, nil, &page); err != nil {
 			return c.explainMissing(env, err)
 		}
 
@@ -110,7 +110,7 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 
 	var decodeErr error
 	err = c.PrintData(env, items, func(w io.Writer) {
-		events := make([]apicore.Event, len(items))
+		events := make([]api.Event, len(items))
 		for i, raw := range items {
 			decodeErr = errors.Join(decodeErr, json.Unmarshal(raw, &events[i]))
 		}
@@ -121,8 +121,8 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 }
 
 // showEvents prints events. It prints the VARIANT column only if an event has a variant.
-func showEvents(w io.Writer, events []apicore.Event) {
-	hasVariants := slices.ContainsFunc(events, func(shown apicore.Event) bool { return shown.Assignment != nil })
+func showEvents(w io.Writer, events []api.Event) {
+	hasVariants := slices.ContainsFunc(events, func(shown api.Event) bool { return shown.Assignment != nil })
 	variantColumn := func(text string) string {
 		if !hasVariants {
 			return ""
@@ -155,7 +155,7 @@ type streamStateCmd struct {
 }
 
 func (c *streamStateCmd) Run(env *subcommand.Env) error {
-	api, path, err := c.open(env, "stream state")
+	client, path, err := c.open(env, "stream state")
 	if err != nil {
 		return err
 	}
@@ -170,8 +170,8 @@ func (c *streamStateCmd) Run(env *subcommand.Env) error {
 		query.Set("effectiveAt", c.EffectiveAt.Format(time.RFC3339Nano))
 	}
 
-	var response apicore.StateAt
-	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
+	var response api.StateAt
+	if err := client.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
 		return c.explainMissing(env, err)
 	}
 
@@ -226,14 +226,14 @@ func (c *streamDiffCmd) Run(env *subcommand.Env) error {
 }
 
 // fetchState returns the decoded JSON of a stream's state at a version, or nil for version 0.
-func fetchState(env *subcommand.Env, api subcommand.Client, path string, version int64) (any, error) {
+func fetchState(env *subcommand.Env, client subcommand.Client, path string, version int64) (any, error) {
 	if version == 0 {
 		return nil, nil
 	}
 
-	var response apicore.StateAt
+	var response api.StateAt
 	query := url.Values{"version": {strconv.FormatInt(version, 10)}}
-	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
+	if err := client.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
 		return nil, fmt.Errorf("version %d: %w", version, err)
 	}
 

@@ -11,15 +11,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/cli/internal/audit"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/cli/audit"
-	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/backup"
+	"github.com/cqrsflow/cqrsflow/internal/app/progress"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // verifyCmd compares the log with everything that is derived from it.
@@ -42,7 +42,7 @@ type verifier struct {
 	*verifyCmd
 	env         *subcommand.Env
 	streams     []verifiedStream
-	projections []pgmodel.Projection
+	projections []readmodel.Projection
 	indexes     []consumerserver.Definition
 
 	settings *config.Settings
@@ -122,7 +122,7 @@ func (v *verifier) parseArguments() error {
 	return nil
 }
 
-func projectionNames(projections []pgmodel.Projection) (names []string) {
+func projectionNames(projections []readmodel.Projection) (names []string) {
 	for _, projection := range projections {
 		names = append(names, projection.Model.Name())
 	}

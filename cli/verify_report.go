@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/cqrsflow/cqrsflow/cli/internal/audit"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/cli/audit"
 )
 
 // verification is the result of verifyCmd.

@@ -16,10 +16,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	"github.com/cqrsflow/cqrsflow/producer/internal/publisher"
 )
 
 // Client sends commands of one aggregate type, whose state has the type S. It is safe for concurrent use and need not
@@ -347,7 +347,7 @@ func (c *Client[S]) exchange(
 
 	// Other errors of the state are ignored, because they would make an accepted command appear to have failed.
 	state, stateErr := c.State(outcome.Public())
-	_, isOtherService := c.publisher.(*publish.Publisher)
+	_, isOtherService := c.publisher.(*publisher.Publisher)
 	if errors.Is(stateErr, wire.ErrUnknownField) && !isOtherService {
 		return result, last, fmt.Errorf("%w: its state: %w", event.ErrOutcomeUnknown, stateErr)
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	"github.com/cqrsflow/cqrsflow/producer/internal/publisher"
 )
 
 // PublisherConfig configures a [Publisher].
@@ -48,7 +48,7 @@ type PublisherConfig struct {
 type Publisher struct {
 	handle
 	// engine is nil in the Publisher of cqrsflow.Client, whose transport is the application.
-	engine *publish.Publisher
+	engine *publisher.Publisher
 }
 
 type handle = hidden.Value[transport.Transport]
@@ -60,7 +60,7 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 		return nil, fmt.Errorf("%w: publisher: ReplyTopic needs a ServiceKey", event.ErrConfig)
 	}
 
-	engineConfig := publish.Config{
+	engineConfig := publisher.Config{
 		Kafka:      cfg.Kafka,
 		Prefix:     cfg.Prefix,
 		Aggregates: cfg.Aggregates,
@@ -79,7 +79,7 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 		}
 	}
 
-	engine, err := publish.New(ctx, engineConfig)
+	engine, err := publisher.New(ctx, engineConfig)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 )
 
 // Errors of typed reads. A read can also return [event.ErrNotFound], [event.ErrUnavailable], or [event.ErrInvalid] for

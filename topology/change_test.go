@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 )
 
 // withForbiddenSettings returns the topology of a cluster whose policy rejects every request that names one of the
@@ -22,7 +22,7 @@ func withForbiddenSettings(t *testing.T, forbids ...string) *Topology {
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Close)
-	embedded.LimitByPartition(cluster)
+	kafkaserver.LimitByPartition(cluster)
 	cluster.ControlKey(kmsg.CreateTopics.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		req := r.(*kmsg.CreateTopicsRequest)

@@ -20,7 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -37,7 +37,7 @@ func startCluster(t *testing.T, opts ...kfake.Opt) *kgo.Client {
 		t.Fatal(err)
 	}
 
-	embedded.LimitByPartition(cluster)
+	kafkaserver.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	if err != nil {
@@ -629,7 +629,7 @@ func TestErrorsOfRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	embedded.LimitByPartition(cluster)
+	kafkaserver.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.RetryTimeout(time.Millisecond),
 		kgo.RequestRetries(1))

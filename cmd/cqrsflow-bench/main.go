@@ -9,15 +9,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
-	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
+	"github.com/cqrsflow/cqrsflow/extras/console"
+	"github.com/cqrsflow/cqrsflow/extras/embedded"
+	"github.com/cqrsflow/cqrsflow/extras/otlp"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
+	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
-	"github.com/cqrsflow/cqrsflow/otlp"
-	"github.com/cqrsflow/cqrsflow/personaldata"
+	"github.com/cqrsflow/cqrsflow/internal/app/tool"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
-	"github.com/cqrsflow/cqrsflow/web/console"
-	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 func main() {

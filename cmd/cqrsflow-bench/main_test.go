@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
@@ -54,7 +54,7 @@ func startKafka(t *testing.T) []string {
 		t.Fatal(err)
 	}
 
-	broker, err := embedded.Start(t.Context(), embedded.Config{DataDir: t.TempDir(), Listener: port})
+	broker, err := kafkaserver.Start(t.Context(), kafkaserver.Config{DataDir: t.TempDir(), Listener: port})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,16 +12,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/consumers/replies"
-	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/baskets"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/cdnow"
-	"github.com/cqrsflow/cqrsflow/otlp"
+	"github.com/cqrsflow/cqrsflow/extras/console"
+	"github.com/cqrsflow/cqrsflow/extras/embedded"
+	"github.com/cqrsflow/cqrsflow/extras/otlp"
+	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/internal/app/cdnow"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
-	"github.com/cqrsflow/cqrsflow/web/console"
-	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 func main() {

@@ -9,20 +9,20 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/mirror"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // checkTimeout limits the requests that must not delay a start or an erasure if Elasticsearch hangs.
@@ -128,7 +128,7 @@ func open(ctx context.Context, prog *program.Program, env *process.Env) (program
 	}
 	extension.Sinks = map[string]consumerserver.Sink{}
 	for _, index := range indexes {
-		extension.Sinks[index.Name()] = func(store *pgstore.Store, recorded *pgstore.Versions) rebuild.Store {
+		extension.Sinks[index.Name()] = func(store *postgres.Store, recorded *postgres.Versions) rebuild.Store {
 			return mirror.NewVersions(store, recorded, index, env.Log)
 		}
 	}
@@ -259,14 +259,14 @@ func consumerOf(index mirror.Index, settings *config.Settings) consumerserver.De
 		Kind:       contract.Index,
 		Off:        !isConfigured(settings),
 		IsOptional: index.Custom == nil, // PostgreSQL can search instead.
-		Verify: func(ctx context.Context, store *pgstore.Store, show func(_, _ int64)) (pgstore.Comparison, error) {
+		Verify: func(ctx context.Context, store *postgres.Store, show func(_, _ int64)) (postgres.Comparison, error) {
 			if !isConfigured(settings) {
-				return pgstore.Comparison{Projection: index.Name(), Skipped: elastic.Setting + " is not set"}, nil
+				return postgres.Comparison{Projection: index.Name(), Skipped: elastic.Setting + " is not set"}, nil
 			}
 
 			client, err := connect(settings)
 			if err != nil {
-				return pgstore.Comparison{}, err
+				return postgres.Comparison{}, err
 			}
 			defer client.Close()
 

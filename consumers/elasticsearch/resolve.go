@@ -7,27 +7,28 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/mirror"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
 // projection checks the index, and connects it to the program's lists. Errors wrap event.ErrConfig.
-func (x Index) projection(all []*listing.List) (pgmodel.Projection, error) {
+func (x Index) projection(all []*listing.List) (readmodel.Projection, error) {
 	index, err := x.resolve(all)
 	if err != nil {
-		return pgmodel.Projection{}, fmt.Errorf("%w: the index %q: %w", event.ErrConfig, x.Name, err)
+		return readmodel.Projection{}, fmt.Errorf("%w: the index %q: %w", event.ErrConfig, x.Name, err)
 	}
 
-	return index.Projection(), pgmodel.CheckModel(index)
+	return index.Projection(), readmodel.CheckModel(index)
 }
 
 func (x Index) resolve(all []*listing.List) (mirror.Index, error) {
 	switch {
-	case strings.HasSuffix(x.Name, pgmodel.MirrorSuffix):
-		return mirror.Index{}, fmt.Errorf("choose another Name: only built-in indexes end in %q", pgmodel.MirrorSuffix)
+	case strings.HasSuffix(x.Name, readmodel.MirrorSuffix):
+		return mirror.Index{},
+			fmt.Errorf("choose another Name: only built-in indexes end in %q", readmodel.MirrorSuffix)
 	case x.Version < 1 || x.Version > maxVersion:
 		return mirror.Index{}, fmt.Errorf("its Version is %d; it must be from 1 to %d", x.Version, maxVersion)
 	case x.Documents.document == nil:

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/mirror"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 )
 
 // Object is a JSON object in the body of a search.

@@ -7,14 +7,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue/jobtest"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/subscribers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue/jobtest"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 type (
@@ -34,7 +34,7 @@ func NewReactor(cfg ReactorConfig) (*Reactor, error) { return reactors.New(cfg) 
 func NewSubscriber(
 	t *testing.T,
 	store *Store,
-	projection pgmodel.Projection,
+	projection readmodel.Projection,
 	spec subscriber.Spec,
 	base RunnerConfig,
 ) (*runner.Runner, Queue) {
@@ -71,7 +71,7 @@ func NewSubscriber(
 func Merge(events []event.Envelope, partitions int) []event.Recorded {
 	steps := make([]runner.Step, partitions)
 	for i := range steps {
-		steps[i].Batch = &pgmodel.Batch{}
+		steps[i].Batch = &readmodel.Batch{}
 	}
 
 	for _, e := range events {

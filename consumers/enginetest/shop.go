@@ -1,12 +1,12 @@
 package enginetest
 
 import (
+	"github.com/cqrsflow/cqrsflow/consumers/internal/custom"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
-	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
 // The lists of the shop's streams.
@@ -16,7 +16,7 @@ var (
 )
 
 // Sales is the custom projection of daily sales.
-var Sales = pgmodel.Projection{
+var Sales = readmodel.Projection{
 	Model:      custom.FromSpec(sales.Daily),
 	Aggregates: []string{"order"},
 	Wants:      map[string][]string{"order": {"order.v1.OrderPaid"}},

@@ -12,15 +12,15 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -33,7 +33,7 @@ const Partition = 3
 // whose tests use it calls pgtest.Main from TestMain.
 type Side struct {
 	t        testing.TB
-	store    *pgstore.Store
+	store    *postgres.Store
 	sessions map[string]runner.Session      // by projection, aggregate and source
 	next     map[string]int64               // the next offset, with the same keys as sessions
 	streams  map[string]aggregates.Snapshot // the current states, by aggregate and stream
@@ -82,8 +82,8 @@ func NewAt(t testing.TB, url string) *Side {
 	return open(t, url)
 }
 
-func projections(t testing.TB) []pgmodel.Projection {
-	return []pgmodel.Projection{
+func projections(t testing.TB) []readmodel.Projection {
+	return []readmodel.Projection{
 		lists.Projection(List(t, "order")),
 		lists.Projection(List(t, "customer")),
 		Sales,
@@ -92,7 +92,7 @@ func projections(t testing.TB) []pgmodel.Projection {
 }
 
 func migrate(t testing.TB, url string) error {
-	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, Models(projections(t)...)...)
+	return postgres.Migrate(t.Context(), postgres.Config{URL: url}, Models(projections(t)...)...)
 }
 
 // open connects to a database that has the read models.
@@ -105,7 +105,7 @@ func open(t testing.TB, url string) *Side {
 		streams:  map[string]aggregates.Snapshot{},
 		appended: map[string]int64{},
 	}
-	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
+	store, err := postgres.Open(t.Context(), postgres.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,8 +138,8 @@ func open(t testing.TB, url string) *Side {
 		}
 
 		for _, aggregate := range shoptest.Names() {
-			for _, source := range []pgmodel.Source{pgmodel.Events, pgmodel.Outcomes} {
-				session, err := sink.Open(t.Context(), pgmodel.Partition{
+			for _, source := range []readmodel.Source{readmodel.Events, readmodel.Outcomes} {
+				session, err := sink.Open(t.Context(), readmodel.Partition{
 					Aggregate: aggregate,
 					Source:    source,
 					Topic:     "cqrsflow." + aggregate + "." + string(source),
@@ -162,7 +162,7 @@ func open(t testing.TB, url string) *Side {
 func (s *Side) Pool() pgschema.DB { return s.store.Pool() }
 
 // key returns the key of a session in Side.sessions.
-func key(projection, aggregate string, source pgmodel.Source) string {
+func key(projection, aggregate string, source readmodel.Source) string {
 	return projection + "/" + aggregate + "/" + string(source)
 }
 
@@ -291,7 +291,7 @@ func (s *Side) Apply(projection string, events ...event.Recorded) {
 	}
 
 	last := events[len(events)-1]
-	b := s.batch(projection, last.Aggregate, pgmodel.Events, last.Offset+1)
+	b := s.batch(projection, last.Aggregate, readmodel.Events, last.Offset+1)
 	b.To.CommandOffset = last.CommandOffset
 	for _, e := range events {
 		if projection != "daily_sales" || e.Type == "order.v1.OrderPaid" {
@@ -306,7 +306,7 @@ func (s *Side) Apply(projection string, events ...event.Recorded) {
 // the events.
 func (s *Side) ApplyOutcome(o wire.Outcome) {
 	s.t.Helper()
-	b := s.batch("history", o.Aggregate, pgmodel.Outcomes, o.Offset+1)
+	b := s.batch("history", o.Aggregate, readmodel.Outcomes, o.Offset+1)
 	o.State = nil
 	if len(o.Events) == 0 || o.Replayed {
 		b.Outcomes = []wire.Outcome{o}
@@ -318,8 +318,8 @@ func (s *Side) ApplyOutcome(o wire.Outcome) {
 // DeadLetter adds a dead letter for an event of a stream to a projection.
 func (s *Side) DeadLetter(projection, aggregate, stream string) {
 	s.t.Helper()
-	b := s.batch(projection, aggregate, pgmodel.Events, s.next[key(projection, aggregate, pgmodel.Events)]+1)
-	b.AddDeadLetters = []pgmodel.DeadLetter{
+	b := s.batch(projection, aggregate, readmodel.Events, s.next[key(projection, aggregate, readmodel.Events)]+1)
+	b.AddDeadLetters = []readmodel.DeadLetter{
 		{
 			Stream:         event.StreamKey(stream),
 			Offset:         b.From.Next,
@@ -347,7 +347,7 @@ func (s *Side) Reset(projection string) {
 	require.NoError(s.t, s.store.Reset(s.t.Context(), s.model(projection), 1))
 }
 
-func (s *Side) model(projection string) pgmodel.ReadModel {
+func (s *Side) model(projection string) readmodel.ReadModel {
 	return projections(s.t)[slices.Index(Projections, projection)].Model
 }
 
@@ -364,17 +364,17 @@ func reads(projection, aggregate string) bool {
 }
 
 // batch returns an empty batch that moves a projection from its current checkpoint to the offset "next".
-func (s *Side) batch(projection, aggregate string, source pgmodel.Source, next int64) *pgmodel.Batch {
+func (s *Side) batch(projection, aggregate string, source readmodel.Source, next int64) *readmodel.Batch {
 	k := key(projection, aggregate, source)
 	from, found := s.sessions[k].Checkpoint()
 	if !found {
 		from.CommandOffset = -1
 	}
 
-	to := pgmodel.Checkpoint{TopicID: [16]byte{7}, Next: next, CommandOffset: from.CommandOffset}
+	to := readmodel.Checkpoint{TopicID: [16]byte{7}, Next: next, CommandOffset: from.CommandOffset}
 	s.next[k] = next
-	return &pgmodel.Batch{
-		Partition: pgmodel.Partition{
+	return &readmodel.Batch{
+		Partition: readmodel.Partition{
 			Aggregate: aggregate,
 			Source:    source,
 			Topic:     "cqrsflow." + aggregate + "." + string(source),
@@ -386,7 +386,7 @@ func (s *Side) batch(projection, aggregate string, source pgmodel.Source, next i
 	}
 }
 
-func (s *Side) apply(projection string, b *pgmodel.Batch) {
+func (s *Side) apply(projection string, b *readmodel.Batch) {
 	s.t.Helper()
 	session := s.sessions[key(projection, b.Partition.Aggregate, b.Partition.Source)]
 	if err := session.Apply(s.t.Context(), b); err != nil {

@@ -11,18 +11,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
 type (
 	// Store is the database of the read models.
-	Store = pgstore.Store
+	Store = postgres.Store
 	// Session applies the batches of one partition to a read model.
 	Session = runner.Session
 	// RunnerConfig contains the settings that all projections share.
@@ -31,19 +31,19 @@ type (
 
 // OpenStore creates the first version of the read models in the database at the URL, and returns a Store that is
 // closed with the test.
-func OpenStore(t testing.TB, url string, models ...pgmodel.ReadModel) *Store {
+func OpenStore(t testing.TB, url string, models ...readmodel.ReadModel) *Store {
 	t.Helper()
-	cfg := pgstore.Config{URL: url, Logger: slog.New(slog.DiscardHandler)}
-	require.NoError(t, pgstore.Migrate(t.Context(), cfg, models...))
+	cfg := postgres.Config{URL: url, Logger: slog.New(slog.DiscardHandler)}
+	require.NoError(t, postgres.Migrate(t.Context(), cfg, models...))
 
-	store, err := pgstore.Open(t.Context(), cfg)
+	store, err := postgres.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(store.Close)
 	return store
 }
 
 // OpenSession prepares the first version of a read model, and opens a session for one partition.
-func OpenSession(t testing.TB, versions rebuild.Store, partition pgmodel.Partition) Session {
+func OpenSession(t testing.TB, versions rebuild.Store, partition readmodel.Partition) Session {
 	t.Helper()
 	sink, err := versions.Prepare(t.Context(), 1)
 	require.NoError(t, err)
@@ -54,11 +54,11 @@ func OpenSession(t testing.TB, versions rebuild.Store, partition pgmodel.Partiti
 }
 
 // HistoryProjection returns the built-in projection that stores all events and outcomes.
-func HistoryProjection() pgmodel.Projection { return history.Projection() }
+func HistoryProjection() readmodel.Projection { return history.Projection() }
 
 // OrderedHistory returns an ordered projection that needs little time for each event. It has the history's tables.
-func OrderedHistory() pgmodel.Projection {
-	return pgmodel.Projection{Model: orderedHistory{}, Raw: true}
+func OrderedHistory() readmodel.Projection {
+	return readmodel.Projection{Model: orderedHistory{}, Raw: true}
 }
 
 type orderedHistory struct{ history.Model }
@@ -66,11 +66,11 @@ type orderedHistory struct{ history.Model }
 func (orderedHistory) Parallel() bool { return false }
 
 // ListProjection returns the built-in projection that stores the rows of a list.
-func ListProjection(list *listing.List) pgmodel.Projection { return lists.Projection(list) }
+func ListProjection(list *listing.List) readmodel.Projection { return lists.Projection(list) }
 
-// Models returns the read models of projections, for pgstore.Migrate.
-func Models(projections ...pgmodel.Projection) []pgmodel.ReadModel {
-	var out []pgmodel.ReadModel
+// Models returns the read models of projections, for postgres.Migrate.
+func Models(projections ...readmodel.Projection) []readmodel.ReadModel {
+	var out []readmodel.ReadModel
 	for _, p := range projections {
 		out = append(out, p.Model)
 	}
@@ -80,7 +80,7 @@ func Models(projections ...pgmodel.Projection) []pgmodel.ReadModel {
 
 // NewRunner returns a runner for a version of a projection. The version's tables must exist: OpenStore creates them for
 // the first version, and Versions.Prepare for later versions.
-func NewRunner(store *Store, p pgmodel.Projection, version int, base RunnerConfig) (*runner.Runner, error) {
+func NewRunner(store *Store, p readmodel.Projection, version int, base RunnerConfig) (*runner.Runner, error) {
 	sink, err := store.Sink(p.Model, version)
 	if err != nil {
 		return nil, err

@@ -2,7 +2,7 @@ package projection
 
 import (
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // Batch is the input of one call of [Spec.Apply]. It can contain events of several partitions and aggregate types.
@@ -21,6 +21,6 @@ type Batch struct {
 // returns false if e has already been applied. If versions are missing and the stream is not in b.Gaps, the error wraps
 // [event.ErrCorrupt].
 func (b *Batch) Follows(e *event.Recorded, stored event.Version) (bool, error) {
-	batch := pgmodel.Batch{Gaps: b.Gaps}
+	batch := readmodel.Batch{Gaps: b.Gaps}
 	return batch.Follows(e, stored)
 }

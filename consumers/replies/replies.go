@@ -11,17 +11,17 @@ import (
 	"errors"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -71,9 +71,9 @@ func routesOf(settings *config.Settings) []route {
 func consumersOf(_ *program.Program, settings *config.Settings) (all []consumerserver.Definition) {
 	for _, to := range routesOf(settings) {
 		all = append(all, consumerserver.Definition{
-			Projection: pgmodel.Projection{
+			Projection: readmodel.Projection{
 				Model:        model{to.consumerName()},
-				Sources:      []pgmodel.Source{pgmodel.Outcomes},
+				Sources:      []readmodel.Source{readmodel.Outcomes},
 				WantsOutcome: func(outcome *wire.Outcome) bool { return outcome.Service == to.service },
 				Raw:          true,
 			},
@@ -91,7 +91,7 @@ func open(_ context.Context, prog *program.Program, env *process.Env) (program.E
 	routes := routesOf(env.Settings)
 	sinks := map[string]consumerserver.Sink{}
 	for _, to := range routes {
-		sinks[to.consumerName()] = func(_ *pgstore.Store, stored *pgstore.Versions) rebuild.Store {
+		sinks[to.consumerName()] = func(_ *postgres.Store, stored *postgres.Versions) rebuild.Store {
 			out := &writer{kafka: env.Kafka, topic: to.topic, personalLogs: prog.PersonalLogs()}
 			env.Group.Defer("producer of "+to.topic, out.close)
 			return versions{Store: stored, writer: out}

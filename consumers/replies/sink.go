@@ -12,23 +12,23 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // model is a read model without tables, under whose name the progress is stored.
 type model struct{ name string }
 
-func (m model) Name() string                                      { return m.name }
-func (model) SchemaVersion() int                                  { return 1 }
-func (model) Views() map[string]string                            { return nil }
-func (model) Parallel() bool                                      { return true }
-func (model) Apply(context.Context, pgx.Tx, *pgmodel.Batch) error { return nil }
+func (m model) Name() string                                        { return m.name }
+func (model) SchemaVersion() int                                    { return 1 }
+func (model) Views() map[string]string                              { return nil }
+func (model) Parallel() bool                                        { return true }
+func (model) Apply(context.Context, pgx.Tx, *readmodel.Batch) error { return nil }
 
 func (model) Migrations() fs.FS {
 	return fstest.MapFS{"00001_none.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}
@@ -55,7 +55,7 @@ func (v versions) Prepare(ctx context.Context, version int) (runner.Sink, error)
 	return sink{stored, v.writer}, err
 }
 
-func (s sink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, error) {
+func (s sink) Open(ctx context.Context, p readmodel.Partition) (runner.Session, error) {
 	stored, err := s.Sink.Open(ctx, p)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (s sink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, er
 	return session{stored, s.writer}, nil
 }
 
-func (s session) Apply(ctx context.Context, batch *pgmodel.Batch) error {
+func (s session) Apply(ctx context.Context, batch *readmodel.Batch) error {
 	if len(batch.Outcomes) > 0 {
 		if err := s.writer.write(ctx, batch); err != nil {
 			return fmt.Errorf("%w: write replies to %s: %w", event.ErrUnavailable, s.writer.topic, err)
@@ -88,7 +88,7 @@ type writer struct {
 	client *kgo.Client
 }
 
-func (w *writer) write(ctx context.Context, batch *pgmodel.Batch) error {
+func (w *writer) write(ctx context.Context, batch *readmodel.Batch) error {
 	records := make([]*kgo.Record, len(batch.Outcomes))
 	for i := range batch.Outcomes {
 		outcome := batch.Outcomes[i]

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/deployment"
 )
 
 // clockCheckInterval is how often a process compares its clock with the clock of PostgreSQL.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 )
 
 var (
@@ -69,7 +69,7 @@ func (c consumerCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-func collectReport(out chan<- prometheus.Metric, report consumeradmin.Report, labels []string) {
+func collectReport(out chan<- prometheus.Metric, report admin.Report, labels []string) {
 	out <- metrics.Gauge(failingDesc, metrics.NumberOf(report.Problem != ""), labels...)
 	out <- metrics.Gauge(deadLettersDesc, float64(report.DeadLetters), labels...)
 	out <- metrics.Gauge(waitingDesc, float64(report.Waiting), labels...)

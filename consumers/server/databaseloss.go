@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -61,7 +61,7 @@ func (g *Groups) checkDatabase(ctx context.Context) error {
 	return g.recordDatabase(ctx)
 }
 
-func isRecorded(identity pgstore.Identity, state *consumerstate.State) bool {
+func isRecorded(identity postgres.Identity, state *consumerstate.State) bool {
 	return identity.ID == state.Database.ID && identity.SettledAt.Equal(state.Database.SettledAt)
 }
 

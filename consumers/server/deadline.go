@@ -3,10 +3,10 @@ package server
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -29,7 +29,7 @@ func (g *Groups) StartDeadlines(deadlines []Deadline, send SendFunc) {
 			Now:      g.ReachedTime,
 			Logger:   g.Log,
 		}
-		consumer := consumeradmin.Deadline{Scheduler: scheduler}
+		consumer := admin.Deadline{Scheduler: scheduler}
 		g.Consumers = append(g.Consumers, consumer)
 		g.run(Running{Consumer: consumer, Stage: lifecycle.Drain, Run: scheduler.Run, Report: consumer.Report})
 	}

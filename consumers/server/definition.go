@@ -3,17 +3,17 @@ package server
 import (
 	"context"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // Definition defines a projection, a search index or a subscriber. The "project" role runs it. Its versions, offsets
 // and dead letters are in PostgreSQL, under the name of its Model.
 type Definition struct {
-	pgmodel.Projection
+	readmodel.Projection
 	Kind contract.Kind
 	// Unverifiable means that the rows depend on more than the events, so they cannot be compared with the log.
 	Unverifiable bool
@@ -31,7 +31,7 @@ type Definition struct {
 func (d Definition) IsIndex() bool { return d.Kind == contract.Index }
 
 // ModelsOf returns the read models of consumers.
-func ModelsOf(stored []Definition) (out []pgmodel.ReadModel) {
+func ModelsOf(stored []Definition) (out []readmodel.ReadModel) {
 	for _, c := range stored {
 		out = append(out, c.Model)
 	}
@@ -41,4 +41,4 @@ func ModelsOf(stored []Definition) (out []pgmodel.ReadModel) {
 
 // Sink returns the store for a consumer whose events go elsewhere than into the tables of its Model. versions is the
 // consumer's state in PostgreSQL.
-type Sink func(store *Store, versions *pgstore.Versions) rebuild.Store
+type Sink func(store *Store, versions *postgres.Versions) rebuild.Store

@@ -2,9 +2,9 @@ package server
 
 import (
 	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 )
 
 // Outbound is an outbound topic, as package outbound passes it to the core. It runs as a reactor.

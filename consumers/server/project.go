@@ -5,16 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
-	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
@@ -151,7 +151,7 @@ func runningProjection(consumer *Versioned) Running {
 func (g *Groups) maintainReadModels() {
 	// Each driver creates its own tables again. The reports about consumers need the shared tables even while all
 	// drivers are paused.
-	g.RecreateWhenLost(pgstore.VersionsTable(storeConfig(g.env.Settings, g.Log)), func(ctx context.Context) error {
+	g.RecreateWhenLost(postgres.VersionsTable(storeConfig(g.env.Settings, g.Log)), func(ctx context.Context) error {
 		return MigrateStore(ctx, g.env.Settings, g.Log)
 	})
 	g.env.Group.Go(lifecycle.Intake, "expiry of outcomes", g.expireOutcomes)

@@ -6,28 +6,28 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/custom"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/tenancy"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
 // ResolveProjection checks a custom projection, and finds the events that it reads. types are the program's aggregate
 // types, and logs are their logs. Errors wrap event.ErrConfig.
-func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (pgmodel.Projection, error) {
+func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (readmodel.Projection, error) {
 	if err := custom.CheckSpec(spec); err != nil {
-		return pgmodel.Projection{}, err
+		return readmodel.Projection{}, err
 	}
 
 	resolved := custom.ProjectionOf(spec)
-	if err := pgmodel.CheckModel(resolved.Model); err != nil {
-		return pgmodel.Projection{}, err
+	if err := readmodel.CheckModel(resolved.Model); err != nil {
+		return readmodel.Projection{}, err
 	}
 
 	name := resolved.Model.Name()
@@ -35,7 +35,7 @@ func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (pg
 		var events []string
 		for _, handler := range spec.On {
 			if hidden.Get(handler) == nil {
-				return pgmodel.Projection{},
+				return readmodel.Projection{},
 					configErrorf("the read model %s has no function for %s: pass one to projection.On",
 						name, handler.Event)
 			}
@@ -44,20 +44,20 @@ func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (pg
 		}
 
 		if len(events) == 0 {
-			return pgmodel.Projection{}, configErrorf("the read model %s reads no events: On is empty", name)
+			return readmodel.Projection{}, configErrorf("the read model %s reads no events: On is empty", name)
 		}
 
 		var missing string
 		resolved.Wants, missing = recordedEventTypes(types, events)
 		if missing != "" {
-			return pgmodel.Projection{}, configErrorf("the read model %s reads events of the type %s", name, missing)
+			return readmodel.Projection{}, configErrorf("the read model %s reads events of the type %s", name, missing)
 		}
 
 		if err := checkErasure(name, types, events); err != nil {
-			return pgmodel.Projection{}, err
+			return readmodel.Projection{}, err
 		}
 		if err := checkDeletion(name, types, events); err != nil {
-			return pgmodel.Projection{}, err
+			return readmodel.Projection{}, err
 		}
 
 		resolved.Aggregates = slices.Sorted(maps.Keys(resolved.Wants))
@@ -66,7 +66,7 @@ func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (pg
 
 	for _, aggregate := range resolved.Aggregates {
 		if aggregates.LogOf(logs, aggregate) == nil {
-			return pgmodel.Projection{}, configErrorf(
+			return readmodel.Projection{}, configErrorf(
 				"the read model %s reads the aggregate type %q, which is not registered; registered are %s",
 				name, aggregate, strings.Join(aggregates.Names(types), ", "))
 		}
@@ -80,13 +80,13 @@ func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (pg
 }
 
 // CustomModel returns the read model of a projection that a feature defines. It does not check the spec.
-func CustomModel(spec projection.Spec) pgmodel.ReadModel { return custom.FromSpec(spec) }
+func CustomModel(spec projection.Spec) readmodel.ReadModel { return custom.FromSpec(spec) }
 
 // ListProjection returns the projection that fills a list.
-func ListProjection(list *listing.List) pgmodel.Projection { return lists.Projection(list) }
+func ListProjection(list *listing.List) readmodel.Projection { return lists.Projection(list) }
 
 // HistoryProjection returns the built-in projection that stores all events and outcomes as rows.
-func HistoryProjection() pgmodel.Projection { return history.Projection() }
+func HistoryProjection() readmodel.Projection { return history.Projection() }
 
 // configErrorf is like fmt.Errorf, but the error wraps event.ErrConfig.
 func configErrorf(format string, args ...any) error {

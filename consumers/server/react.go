@@ -3,14 +3,14 @@ package server
 import (
 	"context"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/deadline"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 )
 
 // openReactors creates the reactors and outbound topics. They run only in the "react" role. The "api" role creates
@@ -56,7 +56,7 @@ func (g *Groups) openReactors() error {
 		}
 	}
 
-	g.Finders = append(g.Finders, func(ctx context.Context) (removed []consumeradmin.Consumer, err error) {
+	g.Finders = append(g.Finders, func(ctx context.Context) (removed []admin.Consumer, err error) {
 		found, err := reactors.Removed(ctx, shared, g.Names)
 		for _, r := range found {
 			removed = append(removed, g.NewTransactional(r))

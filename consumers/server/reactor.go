@@ -4,14 +4,14 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/subscribers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
 )
 
 // ReactorService is the name of the service that signs the commands of reactors and deadlines.

@@ -3,13 +3,13 @@ package server
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 )
 
 // Running is a consumer of any kind that this process runs. Consumer, Run and Report are required.
 type Running struct {
-	consumeradmin.Consumer
+	admin.Consumer
 	// Stage determines when the consumer is stopped with the process.
 	Stage lifecycle.Stage
 	// Run runs the consumer until ctx ends, and gives up its partitions or leases then. It is called again after a
@@ -17,7 +17,7 @@ type Running struct {
 	// process.
 	Run func(ctx context.Context) error
 	// Report returns the consumer's state in this process. It must not do I/O.
-	Report func() consumeradmin.Report
+	Report func() admin.Report
 
 	// Role is the prefix of the consumer's name in /readyz. The default is its kind.
 	Role string
@@ -30,11 +30,11 @@ type Running struct {
 // Addition contains the consumers that a feature adds. The zero value adds nothing.
 type Addition struct {
 	// Consumers are shown to operators, whether or not this process runs them.
-	Consumers []consumeradmin.Consumer
+	Consumers []admin.Consumer
 	// Running are those of them that this process runs.
 	Running []Running
 	// FindRemoved returns the feature's consumers that have stored state, but are no longer in the program.
-	FindRemoved func(context.Context) ([]consumeradmin.Consumer, error)
+	FindRemoved func(context.Context) ([]admin.Consumer, error)
 }
 
 // Add shows the consumers of a feature to operators, and runs them. Call it before the process serves requests.

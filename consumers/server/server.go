@@ -12,12 +12,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/monitor"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/app/monitor"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -57,9 +57,9 @@ type Config struct {
 
 type (
 	// Admin shows consumers to operators, and carries out their requests.
-	Admin = consumeradmin.Admin
+	Admin = admin.Admin
 	// Versioned is a projection, a search index or a subscriber, as an Admin has it.
-	Versioned = consumeradmin.Versioned
+	Versioned = admin.Versioned
 	// Checkpoint is the position of a version in a partition.
 	Checkpoint = rebuild.Checkpoint
 )

@@ -6,40 +6,42 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 type (
 	// Store is the PostgreSQL database with the read models, and with the progress of subscribers.
-	Store = pgstore.Store
+	Store = postgres.Store
 	// StoredVersion is a version of a consumer in a Store.
-	StoredVersion = pgstore.StoredVersion
+	StoredVersion = postgres.StoredVersion
 	// Copy is a version of a read model that has read the events of some logs.
-	Copy = pgstore.Copy
+	Copy = postgres.Copy
 	// Comparison is the result of comparing a read model with its source.
-	Comparison = pgstore.Comparison
+	Comparison = postgres.Comparison
 )
 
 // OpenStore connects to the database that the settings describe. It changes nothing in the database. Errors wrap
 // event.ErrConfig or event.ErrUnavailable. The caller must close the store.
 func OpenStore(ctx context.Context, settings *config.Settings, log *slog.Logger) (*Store, error) {
-	return pgstore.Open(ctx, storeConfig(settings, log))
+	return postgres.Open(ctx, storeConfig(settings, log))
 }
 
 // MigrateStore creates or updates the shared tables, and the tables of the given read models. Several processes can do
 // that at the same time.
-func MigrateStore(ctx context.Context, settings *config.Settings, log *slog.Logger, models ...pgmodel.ReadModel) error {
-	return pgstore.Migrate(ctx, storeConfig(settings, log), models...)
+func MigrateStore(
+	ctx context.Context, settings *config.Settings, log *slog.Logger, models ...readmodel.ReadModel,
+) error {
+	return postgres.Migrate(ctx, storeConfig(settings, log), models...)
 }
 
 // OpenMigratedStore calls MigrateStore, and then OpenStore.
 func OpenMigratedStore(
-	ctx context.Context, settings *config.Settings, log *slog.Logger, models ...pgmodel.ReadModel,
+	ctx context.Context, settings *config.Settings, log *slog.Logger, models ...readmodel.ReadModel,
 ) (*Store, error) {
 	if err := MigrateStore(ctx, settings, log, models...); err != nil {
 		return nil, err
@@ -49,8 +51,8 @@ func OpenMigratedStore(
 }
 
 // storeConfig returns the configuration of the database that contains the read models.
-func storeConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
-	return pgstore.Config{
+func storeConfig(settings *config.Settings, log *slog.Logger) postgres.Config {
+	return postgres.Config{
 		URL:         settings.Postgres.URL,
 		PoolConfig:  settings.Postgres.CustomPool,
 		Connections: settings.Postgres.Connections,
@@ -73,7 +75,7 @@ type Verifier struct {
 // Verify fills a temporary version of a projection from the log, and compares it with the active version. It calls
 // progress with the number of records that it has read, and their total.
 func (v Verifier) Verify(
-	ctx context.Context, projection pgmodel.Projection, progress func(done, total int64),
+	ctx context.Context, projection readmodel.Projection, progress func(done, total int64),
 ) (Comparison, error) {
 	runnerConfig := runner.Config{
 		Prefix:     v.Prefix,

@@ -8,21 +8,21 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/subscribers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // Subscriber is a subscriber with the projection that delivers its events.
 type Subscriber struct {
 	subscriber.Spec
-	Projection pgmodel.Projection
+	Projection readmodel.Projection
 }
 
 // ResolveSubscriber checks a subscriber, and finds its events among those of the program's aggregate types. Errors
@@ -30,9 +30,9 @@ type Subscriber struct {
 func ResolveSubscriber(spec subscriber.Spec, types []*aggregates.Type) (Subscriber, error) {
 	resolved := Subscriber{
 		Spec:       spec,
-		Projection: pgmodel.Projection{Model: subscribers.Model(spec)},
+		Projection: readmodel.Projection{Model: subscribers.Model(spec)},
 	}
-	if err := pgmodel.CheckModel(resolved.Projection.Model); err != nil {
+	if err := readmodel.CheckModel(resolved.Projection.Model); err != nil {
 		return Subscriber{}, err
 	}
 
@@ -110,7 +110,7 @@ func (s Subscriber) Definition() Definition {
 
 // subscriberStore returns the store that turns the events of a subscriber into calls. It adapts runnerConfig to that.
 func (g *Groups) subscriberStore(
-	spec subscriber.Spec, versions *pgstore.Versions, runnerConfig *runner.Config,
+	spec subscriber.Spec, versions *postgres.Versions, runnerConfig *runner.Config,
 ) rebuild.Store {
 	runnerConfig.Once = true
 	runnerConfig.Purpose = personal.ForEffects

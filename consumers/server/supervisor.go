@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -53,8 +53,8 @@ func newSupervisor(ctx context.Context, states *consumerstate.Topic, log *slog.L
 // pauseGate runs one consumer unless it is paused.
 type pauseGate struct {
 	suspend.Switch
-	consumer consumeradmin.Consumer
-	report   func() consumeradmin.Report
+	consumer admin.Consumer
+	report   func() admin.Report
 	// awaitsConfirmation is true if a loss has paused the consumer, and no operator.
 	awaitsConfirmation atomic.Bool
 
@@ -70,7 +70,7 @@ type pauseGate struct {
 func (g *pauseGate) IsPaused() bool { return g.Reason() != nil }
 
 // Add returns the gate for a consumer. report returns its state in this process.
-func (s *supervisor) Add(consumer consumeradmin.Consumer, report func() consumeradmin.Report) *pauseGate {
+func (s *supervisor) Add(consumer admin.Consumer, report func() admin.Report) *pauseGate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 

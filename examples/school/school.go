@@ -8,11 +8,11 @@ import (
 	"embed"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/inbound"
-	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/outbound"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
-	"github.com/cqrsflow/cqrsflow/personaldata"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 )
 
 // boundary is the consistency boundary of all aggregates here, except [Rates].

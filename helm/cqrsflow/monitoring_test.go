@@ -20,13 +20,13 @@ func metrics(t *testing.T) map[string]bool {
 	t.Helper()
 	out := map[string]bool{}
 	for _, file := range []string{
-		"internal/app/metrics/metrics.go",
-		"internal/app/metrics/consumers.go",
-		"internal/app/metrics/stores.go",
-		"web/gateway/gateway.go",
+		"internal/telemetry/metrics/metrics.go",
+		"internal/telemetry/metrics/consumers.go",
+		"internal/telemetry/metrics/stores.go",
+		"gateway/gateway.go",
 		"internal/app/workers.go",
-		"consumers/inbound/internal/engine/metrics.go",
-		"personaldata/internal/keystore/health.go",
+		"consumers/connectors/inbound/internal/engine/metrics.go",
+		"extras/personaldata/internal/keystore/health.go",
 		"internal/http/ops/health.go",
 	} {
 		b, err := os.ReadFile(filepath.Join("../..", file))

@@ -22,13 +22,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
-	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/extras/console"
+	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
@@ -41,7 +42,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/producer"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
-	"github.com/cqrsflow/cqrsflow/web/console"
 )
 
 // depot is a running App of package freight.

@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -113,7 +113,7 @@ func TestRepliesAndRefusals(t *testing.T) {
 		assert.Equal(t, `["b"]`, s.refused(t, "acme/booking/b", "--since", "1h"))
 		assert.Equal(t, `[]`, s.refused(t, "--to", "2020-01-01T00:00:00Z"))
 
-		var first, second apicore.RefusalList
+		var first, second api.RefusalList
 		s.Do(t, http.MethodGet, "/v1/refusals?limit=3", "").Decode(t, &first)
 		s.Do(t, http.MethodGet, "/v1/refusals?limit=3&cursor="+first.Cursor, "").Decode(t, &second)
 		assert.Equal(t, "principal_invalid 2", fmt.Sprint(first.Groups[0].Code, " ", first.Groups[0].Count))

@@ -94,7 +94,7 @@ var mutants = []mutant{
 		name: "a policy's denial is ignored",
 		laws: []law{lawOutcomes},
 		edits: []edit{{
-			file: "internal/processor/permission.go",
+			file: "producer/internal/processor/permission.go",
 			old:  "; !decision.Allowed {",
 			new:  "; !decision.Allowed && !MUTANT {",
 		}},
@@ -103,7 +103,7 @@ var mutants = []mutant{
 		name: "a command is not looked up in the window",
 		laws: []law{lawEffects, lawOutcomes},
 		edits: []edit{{
-			file: "internal/processor/handler.go",
+			file: "producer/internal/processor/handler.go",
 			old:  "// 3. Check permission.",
 			new:  "if MUTANT { previous = nil } //",
 		}},
@@ -112,7 +112,7 @@ var mutants = []mutant{
 		name: "a permanent ID ends with the window",
 		laws: []law{lawEffects},
 		edits: []edit{{
-			file: "internal/processor/permanent.go",
+			file: "producer/internal/processor/permanent.go",
 			old:  "if !found {",
 			new:  "if !found || MUTANT {",
 		}},
@@ -122,7 +122,7 @@ var mutants = []mutant{
 		name: "a new owner does not index the unique values",
 		laws: []law{lawOutcomes},
 		edits: []edit{{
-			file: "internal/processor/restore.go",
+			file: "producer/internal/processor/restore.go",
 			old:  "if err := part.reindex(ctx, streamLog); err != nil {",
 			new:  "if MUTANT {} else if err := part.reindex(ctx, streamLog); err != nil {",
 		}},
@@ -132,7 +132,7 @@ var mutants = []mutant{
 		name: "a query does not wait for its position",
 		laws: []law{lawRows},
 		edits: []edit{{
-			file: "internal/readside/queryservice/wait.go",
+			file: "query/internal/service/wait.go",
 			old:  "reached, err := s.waitForPositions(ctx, req, model)",
 			new:  "if MUTANT { req.After = nil }; reached, err := s.waitForPositions(ctx, req, model)",
 		}},
@@ -141,12 +141,12 @@ var mutants = []mutant{
 		name: "a receipt does not wait for a subscriber with personal data",
 		laws: []law{lawReceipts},
 		edits: []edit{{
-			file: "personaldata/pending.go",
+			file: "extras/personaldata/pending.go",
 			old:  "if slices.ContainsFunc(a.streams, isUnhandled) {",
 			new:  "if !MUTANT && slices.ContainsFunc(a.streams, isUnhandled) {",
 		}, {
 			// While an erased key is retained, the receipt also waits for every subscriber that could need the key.
-			file: "personaldata/retained.go",
+			file: "extras/personaldata/retained.go",
 			old:  "return c.Name == handling.Subscriber }",
 			new:  "return c.Name == handling.Subscriber || (MUTANT && c.PassesErasures) }",
 		}},
@@ -156,11 +156,11 @@ var mutants = []mutant{
 		name: "a restore skips the events that consumers had not handled",
 		laws: []law{lawEffects, lawReceipts},
 		edits: []edit{{
-			file: "internal/engine/subscribers/resume.go",
+			file: "consumers/internal/subscribers/resume.go",
 			old:  "if status.IsUnread && !status.WasWaiting {",
 			new:  "if status.IsUnread && !status.WasWaiting && !MUTANT {",
 		}, {
-			file: "internal/engine/subscribers/resume.go",
+			file: "consumers/internal/subscribers/resume.go",
 			old:  "case wasJob:",
 			new:  "case wasJob && !(MUTANT && status.WasWaiting):",
 		}},
@@ -171,7 +171,7 @@ var mutants = []mutant{
 		laws: []law{lawStreams},
 		edits: []edit{{
 			// Dead and dropped jobs have errors, too. If they blocked their keys, a run would end before this law.
-			file: "internal/engine/jobqueue/exchange.go",
+			file: "consumers/internal/jobqueue/exchange.go",
 			old:  "query := s.queue(statements, selectCalls,",
 			new: "if MUTANT { s.queue(statements, `UPDATE {meta}.job_queue SET due_at = now() + interval '5 seconds' " +
 				"WHERE shard = $1 AND is_next AND error = '' AND key IN " +
@@ -183,7 +183,7 @@ var mutants = []mutant{
 		name: "a drop is lost with its row",
 		laws: []law{lawRepairs},
 		edits: []edit{{
-			file: "internal/engine/jobqueue/sync.go",
+			file: "consumers/internal/jobqueue/sync.go",
 			old:  "s.insert(statements, column(targets,",
 			new:  "if MUTANT { targets = nil }; s.insert(statements, column(targets,",
 		}},
@@ -193,7 +193,7 @@ var mutants = []mutant{
 		name: "the loser of a race is told that it has won",
 		laws: []law{lawRepairs},
 		edits: []edit{{
-			file: "internal/app/consumeradmin/operations.go",
+			file: "consumers/internal/admin/operations.go",
 			old:  "winner.ID != recorded.ID {",
 			new:  "winner.ID != recorded.ID && !MUTANT {",
 		}},

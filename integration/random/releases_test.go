@@ -74,7 +74,7 @@ func removeReleases() { _ = os.RemoveAll(builds.dir) }
 // allowShortWindow makes the only change between the program under test and a release. The window normally lasts at
 // least as long as a signature, which is longer than a run. With the default window, the change has no effect.
 func allowShortWindow(sources overlay) error {
-	const file = "internal/processor/config.go"
+	const file = "producer/internal/processor/config.go"
 	lowerLimit := edit{file, "case c.WindowAge < time.Minute:", "case c.WindowAge < time.Second:"}
 	signatures := edit{file, "minAge = max(minAge, c.Services.MaxValid())", "minAge = min(minAge, c.WindowAge)"}
 	return errors.Join(sources.apply(lowerLimit), sources.apply(signatures))

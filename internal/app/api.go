@@ -7,10 +7,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
+	"github.com/cqrsflow/cqrsflow/internal/http/documents"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -19,14 +19,16 @@ const minBatchBodyLimit = 16 << 20
 
 // startAPI starts the "api" role, and returns its HTTP API for commands and queries. The role also runs the deadlines
 // and the application's workers.
-func (a *App) startAPI(ctx context.Context, services *program.Services, extensions api.Extensions) (*api.API, error) {
+func (a *App) startAPI(
+	ctx context.Context, services *program.Services, extensions apiserver.Extensions,
+) (*apiserver.API, error) {
 	cfg, err := a.apiConfig(ctx, services)
 	if err != nil {
 		return nil, err
 	}
 
 	cfg.Extensions = extensions
-	handler, err := api.New(cfg)
+	handler, err := apiserver.New(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -42,25 +44,25 @@ func (a *App) startAPI(ctx context.Context, services *program.Services, extensio
 }
 
 // apiConfig returns the configuration of the HTTP API, without the extensions of features.
-func (a *App) apiConfig(ctx context.Context, services *program.Services) (api.Config, error) {
+func (a *App) apiConfig(ctx context.Context, services *program.Services) (apiserver.Config, error) {
 	prog := a.program
 	routes, err := a.routesConfig(services.Env)
 	if err != nil {
-		return api.Config{}, err
+		return apiserver.Config{}, err
 	}
 
 	queries, err := services.Queries()
 	if err != nil {
-		return api.Config{}, err
+		return apiserver.Config{}, err
 	}
 
 	publisher, err := services.Senders.Publisher(ctx)
 	if err != nil {
-		return api.Config{}, err
+		return apiserver.Config{}, err
 	}
 
 	maxBody := int64(a.settings.Roles.MaxBody)
-	return api.Config{
+	return apiserver.Config{
 		Aggregates:   prog.Open(),
 		Topics:       describeTopics(prog.Logs, a.settings.General.Prefix),
 		Comments:     prog.Comments,

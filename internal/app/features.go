@@ -8,12 +8,12 @@ import (
 	"net/http"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
@@ -133,7 +133,7 @@ func (f *features) searcher(store *consumerserver.Store) reads.Searcher {
 
 // served is the sum of the features' program.Served.
 type served struct {
-	api       api.Extensions
+	api       apiserver.Extensions
 	backends  []program.Backend
 	finishers []func(context.Context) ([]string, error)
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
@@ -119,7 +119,7 @@ func withoutGateway(env *process.Env, backends []program.Backend) (http.Handler,
 	}
 
 	direct := router{backends: backends}
-	direct.api, _ = handlersOf(backends)[config.RoleAPI].(*api.API)
+	direct.api, _ = handlersOf(backends)[config.RoleAPI].(*apiserver.API)
 	return origins.Protect(auth.Trust(env.Keys, env.Log, direct), direct.isPublicRoute), nil
 }
 
@@ -127,7 +127,7 @@ func withoutGateway(env *process.Env, backends []program.Backend) (http.Handler,
 type router struct {
 	backends []program.Backend
 	// api is nil in a process without the role "api".
-	api *api.API
+	api *apiserver.API
 }
 
 // ServeHTTP passes a request to the backend that has its path, or a path above it that ends in a slash. All other

@@ -8,10 +8,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 

@@ -64,10 +64,11 @@ func TestFormatsLinkOnlyTheirLibrary(t *testing.T) {
 	t.Chdir(root)
 	libraries := regexp.MustCompile(`^github.com/(twmb/avro|santhosh-tekuri/jsonschema/v6)$`)
 	for packages, want := range map[string][]string{
-		"./consumers/registry/avro":       {"github.com/twmb/avro"},
-		"./consumers/registry/jsonschema": {"github.com/santhosh-tekuri/jsonschema/v6"},
+		"./consumers/connectors/registry/avro":       {"github.com/twmb/avro"},
+		"./consumers/connectors/registry/jsonschema": {"github.com/santhosh-tekuri/jsonschema/v6"},
 
-		"./consumers/registry ./consumers/inbound ./consumers/outbound ./cqrsflowtest ./cli ./cmd/cqrsflow": {},
+		"./consumers/connectors/registry ./consumers/connectors/inbound ./consumers/connectors/outbound " +
+			"./cqrsflowtest ./cli ./cmd/cqrsflow": {},
 	} {
 		linked := list(t, append([]string{"-deps"}, strings.Fields(packages)...)...)
 		got := slices.DeleteFunc(linked, func(pkg string) bool { return !libraries.MatchString(pkg) })
@@ -92,7 +93,7 @@ func TestLinkedModules(t *testing.T) {
 
 	const format = `{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}` +
 		`{{if eq .ImportPath "time/tzdata"}}{{.ImportPath}}{{end}}`
-	got := list(t, "-deps", "-f", format, ".", "./cli", "./cqrsflowtest", "./web/gateway", "./web/console")
+	got := list(t, "-deps", "-f", format, ".", "./cli", "./cqrsflowtest", "./gateway", "./extras/console")
 	if diff := cmp.Diff(strings.Fields(string(known)), got); diff != "" {
 		t.Errorf("the linked modules differ from testdata/linked-modules.txt (-want +got):\n%s", diff)
 	}

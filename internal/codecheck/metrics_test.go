@@ -23,7 +23,7 @@ const metricPrefix = "cqrsflow_"
 // metricHelpers are the functions with the parameters (name, help, …, labels...) that create a metric. The map has the
 // kind of metric by file and function.
 var metricHelpers = map[string]map[string]string{
-	"internal/app/metrics/metrics.go": {"newCounter": "counter", "newHistogram": "histogram"},
+	"internal/telemetry/metrics/metrics.go": {"newCounter": "counter", "newHistogram": "histogram"},
 }
 
 // metricsOf returns the metrics that a file defines. It returns a problem for each definition that it cannot read, so

@@ -3,7 +3,7 @@
 // A consumer of any kind has a [Description]. Those whose work cannot be rebuilt from the log also implement [Effects].
 // A new kind of consumer therefore needs no change in these operations, and internal/codecheck keeps them from naming a
 // kind. Inbound topics read no events, so they save their state as files (program.Backup). Package
-// consumeradmin has the interface for operators.
+// admin has the interface for operators.
 package contract
 
 import (

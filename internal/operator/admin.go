@@ -8,7 +8,7 @@ import (
 )
 
 // Admin carries out the requests of operators. It is safe for concurrent use. Each change needs jobs.WithAuthor. The
-// implementation in package consumeradmin documents the methods.
+// implementation in package admin documents the methods.
 //
 // The texts of errors that wrap event.ErrInvalid or event.ErrNotFound are shown to the caller.
 type Admin interface {

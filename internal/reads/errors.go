@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 )
 
 // ErrNoOutcome means that a command has no outcome yet, an expired one, or none that the caller may see.

@@ -2,7 +2,7 @@ package reads
 
 import (
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
 // EventsQuery selects a page of a stream's events.

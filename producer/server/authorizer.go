@@ -1,8 +1,8 @@
 package server
 
 import (
-	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/producer/internal/processor"
 )
 
 // Authorizer authorizes the commands of a command processor with policies.

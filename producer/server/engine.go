@@ -1,6 +1,6 @@
 package server
 
-import "github.com/cqrsflow/cqrsflow/internal/processor"
+import "github.com/cqrsflow/cqrsflow/producer/internal/processor"
 
 type (
 	// Processor reads commands from their topics, decides them, and appends their events and outcomes.

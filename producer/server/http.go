@@ -3,24 +3,24 @@ package server
 import (
 	"net/http"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/documents"
+	"github.com/cqrsflow/cqrsflow/producer/internal/httpapi"
 )
 
 type (
 	// HTTPConfig configures the routes of commands.
-	HTTPConfig = commandapi.Config
+	HTTPConfig = httpapi.Config
 	// HTTPCommands publishes the commands that arrive over HTTP.
-	HTTPCommands = commandapi.Commands
+	HTTPCommands = httpapi.Commands
 	// HTTPPreparer fills in the prepared fields of these commands.
-	HTTPPreparer = commandapi.Preparer
+	HTTPPreparer = httpapi.Preparer
 )
 
 // HTTPRoutes returns the routes that send commands and read their outcomes. They come in two groups, because /docs
 // lists the route for a single command before the queries, and the others after them.
-func HTTPRoutes(cfg HTTPConfig, service commandapi.Reads) (single, others documents.Operations) {
-	commands := commandapi.New(cfg, service)
+func HTTPRoutes(cfg HTTPConfig, service httpapi.Reads) (single, others documents.Operations) {
+	commands := httpapi.New(cfg, service)
 	if service.HasHistory() {
 		others = outcomeRoutes(commands)
 	}
@@ -28,12 +28,12 @@ func HTTPRoutes(cfg HTTPConfig, service commandapi.Reads) (single, others docume
 		return nil, others
 	}
 
-	single.Add(documents.DescribeCommands, apicore.Route{
+	single.Add(documents.DescribeCommands, api.Route{
 		Method: http.MethodPost,
 		Path:   "/v1/{aggregates}/{id}/{command}",
 		Handle: commands.Send,
 	})
-	others.Add(documents.DescribeBatch, apicore.Route{
+	others.Add(documents.DescribeBatch, api.Route{
 		Method:    http.MethodPost,
 		Path:      "/v1/commands",
 		Anonymous: commands.AnonymousMaySend,
@@ -43,20 +43,20 @@ func HTTPRoutes(cfg HTTPConfig, service commandapi.Reads) (single, others docume
 }
 
 // outcomeRoutes returns the operations that read the outcomes of commands from the history.
-func outcomeRoutes(commands *commandapi.Handler) (routes documents.Operations) {
-	routes.Add(documents.DescribeOutcomes, apicore.Route{
+func outcomeRoutes(commands *httpapi.Handler) (routes documents.Operations) {
+	routes.Add(documents.DescribeOutcomes, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/commands",
-		Query:  commandapi.OutcomeParams,
+		Query:  httpapi.OutcomeParams,
 		Live:   true,
 		Handle: commands.ListOutcomes,
 	})
 
-	content := apicore.ChoiceParam("content", "With `true`, the response also contains the command itself.", "true")
-	routes.Add(documents.DescribeOutcome, apicore.Route{
+	content := api.ChoiceParam("content", "With `true`, the response also contains the command itself.", "true")
+	routes.Add(documents.DescribeOutcome, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/commands/{commandId}",
-		Query:  []apicore.QueryParam{content},
+		Query:  []api.QueryParam{content},
 		Handle: commands.GetOutcome,
 	})
 	return routes

@@ -7,21 +7,21 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/producer/internal/publisher"
 )
 
 type (
 	// Publisher writes encoded commands to their topics, and waits for their outcomes. It neither prepares nor signs
 	// them.
-	Publisher = publish.Publisher
+	Publisher = publisher.Publisher
 	// PublisherConfig configures a Publisher.
-	PublisherConfig = publish.Config
+	PublisherConfig = publisher.Config
 )
 
 // NewPublisher returns a publisher for code that runs no roles, such as the command line. The caller must close it.
 func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) {
-	return publish.New(ctx, cfg)
+	return publisher.New(ctx, cfg)
 }
 
 // Observer learns about the commands that a publisher sends and the outcomes that it reads.

@@ -6,17 +6,17 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	"github.com/cqrsflow/cqrsflow/producer/internal/httpapi"
 )
 
 // Senders creates the Sender for each principal.
 type Senders struct {
 	Publisher PublisherFunc
 	// Preparer runs the functions of cqrsflow.Prepare.
-	Preparer commandapi.Preparer
+	Preparer httpapi.Preparer
 	// Signer returns the signer for a principal, or nil if the process has no keys.
 	Signer func(principal.Principal) *signature.Signer
 }
@@ -37,7 +37,7 @@ func (s Senders) ForService(name string) Sender {
 // which is not in the log.
 type Sender struct {
 	publisher PublisherFunc
-	preparer  commandapi.Preparer
+	preparer  httpapi.Preparer
 	// signer is nil if the process has no keys.
 	signer *signature.Signer
 	sender principal.Principal

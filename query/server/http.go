@@ -5,28 +5,28 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/http/documents"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/query/internal/httpapi"
 )
 
 // HTTPConfig configures the routes of queries. The HTTP API's own configuration documents the fields.
 type HTTPConfig struct {
 	// Server is the server that gets the routes. Live queries and composite routes pass requests to it.
-	Server       *apicore.Server
-	Authenticate apicore.Authenticate
+	Server       *api.Server
+	Authenticate api.Authenticate
 	Streams      *sse.Streams
-	Endpoints    []apicore.Endpoint
+	Endpoints    []api.Endpoint
 	Composites   []compose.Route
 	Reactions    func(e *event.Envelope) []string
 	Now          func() time.Time
 }
 
 // HTTPRoutes returns the routes of all queries, and the handler that serves them as live queries.
-func HTTPRoutes(cfg HTTPConfig, service *Service) (documents.Operations, apicore.LiveHandler) {
-	queries := queryapi.New(queryapi.Config{
+func HTTPRoutes(cfg HTTPConfig, service *Service) (documents.Operations, api.LiveHandler) {
+	queries := httpapi.New(httpapi.Config{
 		Server:       cfg.Server,
 		Authenticate: cfg.Authenticate,
 		Streams:      cfg.Streams,
@@ -43,30 +43,30 @@ func HTTPRoutes(cfg HTTPConfig, service *Service) (documents.Operations, apicore
 }
 
 // configuredRoutes returns the endpoints of features, the lists, the custom queries and the composite routes.
-func configuredRoutes(cfg HTTPConfig, service *Service, queries *queryapi.Handler) (routes documents.Operations) {
+func configuredRoutes(cfg HTTPConfig, service *Service, queries *httpapi.Handler) (routes documents.Operations) {
 	for _, endpoint := range cfg.Endpoints {
-		routes.Add(documents.DescribeEndpoint(endpoint), apicore.Route{
+		routes.Add(documents.DescribeEndpoint(endpoint), api.Route{
 			Method: http.MethodGet,
 			Path:   endpoint.Path,
 			Query:  endpoint.QueryParams(),
-			Handle: func(call *apicore.Call) error { return queries.ServeEndpoint(call, endpoint) },
+			Handle: func(call *api.Call) error { return queries.ServeEndpoint(call, endpoint) },
 		})
 	}
 
 	for _, list := range service.Lists() {
 		path := "/v1/" + list.Type.Plural
-		rows := apicore.Route{
+		rows := api.Route{
 			Method: http.MethodGet,
 			Path:   path,
-			Query:  queryapi.ListParams(list),
+			Query:  httpapi.ListParams(list),
 			Live:   true,
-			Handle: func(call *apicore.Call) error { return queries.ListRows(call, list) },
+			Handle: func(call *api.Call) error { return queries.ListRows(call, list) },
 		}
-		item := apicore.Route{
+		item := api.Route{
 			Method: http.MethodGet,
 			Path:   path + "/{id}",
 			Live:   true,
-			Handle: func(call *apicore.Call) error { return queries.GetRow(call, list) },
+			Handle: func(call *api.Call) error { return queries.GetRow(call, list) },
 		}
 		if list.Public {
 			rows = rows.AsPublic(list.Type.Tenanted)
@@ -78,12 +78,12 @@ func configuredRoutes(cfg HTTPConfig, service *Service, queries *queryapi.Handle
 	}
 
 	for _, custom := range service.CustomQueries() {
-		route := apicore.Route{
+		route := api.Route{
 			Method: http.MethodGet,
 			Path:   custom.Path,
-			Query:  apicore.TextParams(custom.Params),
+			Query:  api.TextParams(custom.Params),
 			Live:   true,
-			Handle: func(call *apicore.Call) error { return queries.RunCustomQuery(call, custom) },
+			Handle: func(call *api.Call) error { return queries.RunCustomQuery(call, custom) },
 		}
 		if custom.Public {
 			route = route.AsPublic(custom.Reads.Tenanted)
@@ -94,10 +94,10 @@ func configuredRoutes(cfg HTTPConfig, service *Service, queries *queryapi.Handle
 
 	// A gateway in front of the API composes these responses itself, so that parts can come from its other backends.
 	for _, composite := range cfg.Composites {
-		routes.Add(documents.DescribeComposite(composite), apicore.Route{
+		routes.Add(documents.DescribeComposite(composite), api.Route{
 			Method: http.MethodGet,
 			Path:   composite.Path,
-			Handle: func(call *apicore.Call) error { return queries.ServeComposite(call, composite) },
+			Handle: func(call *api.Call) error { return queries.ServeComposite(call, composite) },
 		})
 	}
 
@@ -105,34 +105,34 @@ func configuredRoutes(cfg HTTPConfig, service *Service, queries *queryapi.Handle
 }
 
 // historyRoutes returns the operations that read the history: the events and past states of streams.
-func historyRoutes(queries *queryapi.Handler) (routes documents.Operations) {
-	routes.Add(documents.DescribeRelated, apicore.Route{
+func historyRoutes(queries *httpapi.Handler) (routes documents.Operations) {
+	routes.Add(documents.DescribeRelated, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/events",
-		Query:  queryapi.RelatedParams,
+		Query:  httpapi.RelatedParams,
 		Handle: queries.ListRelated,
 	})
-	routes.Add(documents.DescribeRefusals, apicore.Route{
+	routes.Add(documents.DescribeRefusals, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/refusals",
-		Query:  queryapi.RefusalParams,
+		Query:  httpapi.RefusalParams,
 		Handle: queries.ListRefusals,
 	})
-	routes.Add(documents.DescribeEvents, apicore.Route{
+	routes.Add(documents.DescribeEvents, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/events",
-		Query:  queryapi.EventParams,
+		Query:  httpapi.EventParams,
 		Live:   true,
 		Handle: queries.ListEvents,
 	})
-	routes.Add(documents.DescribeState, apicore.Route{
+	routes.Add(documents.DescribeState, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/state",
-		Query:  queryapi.StateParams,
+		Query:  httpapi.StateParams,
 		Live:   true,
 		Handle: queries.GetState,
 	})
-	routes.Add(documents.DescribePreview, apicore.Route{
+	routes.Add(documents.DescribePreview, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/preview",
 		Handle: queries.Preview,

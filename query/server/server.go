@@ -12,24 +12,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
 
 type (
 	// Service runs queries on behalf of a principal.
-	Service = queryservice.Service
+	Service = service.Service
 	// Operation is a query.Spec with its Go type erased.
-	Operation = queryservice.Operation
+	Operation = service.Operation
 )
 
 // OperationOf returns the Spec with its Go type erased.
-func OperationOf[T any](spec query.Spec[T]) Operation { return queryservice.OperationOf(spec) }
+func OperationOf[T any](spec query.Spec[T]) Operation { return service.OperationOf(spec) }
 
 // Query is a custom query with its read model.
 type Query struct {
@@ -97,5 +97,5 @@ func LatestState(
 ) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, reads.LookupTimeout)
 	defer cancel()
-	return queryservice.LatestState(ctx, history, history, stream, minVersion)
+	return service.LatestState(ctx, history, history, stream, minVersion)
 }

@@ -6,21 +6,21 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
 
 type (
 	// Sources is everything that a Service reads from. New connects them to PostgreSQL and the search indexes, and
 	// tests replace them with fakes.
-	Sources = queryservice.Config
+	Sources = service.Config
 	// List is an item of Sources.Lists.
-	List = queryservice.List
+	List = service.List
 	// CustomQuery is an item of Sources.CustomQueries.
-	CustomQuery = queryservice.CustomQuery
+	CustomQuery = service.CustomQuery
 )
 
 // liveShareDivisor limits live queries to a quarter of the connections.
@@ -151,7 +151,7 @@ func FromSources(sources Sources) (*Service, error) {
 		}
 	}
 
-	return queryservice.New(sources), nil
+	return service.New(sources), nil
 }
 
 // queriedModels returns the names of the read models that queries read. A name can occur more than once.

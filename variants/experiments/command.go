@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/plancheck"
 )

@@ -3,27 +3,27 @@ package experiments
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/results"
 )
 
 // endpoints returns the query endpoints of the HTTP API.
-func endpoints(model readstore.Model, reader results.Reader, follower *assignments.Follower) []apicore.Endpoint {
-	all := []apicore.Endpoint{{
+func endpoints(model readstore.Model, reader results.Reader, follower *assignments.Follower) []api.Endpoint {
+	all := []api.Endpoint{{
 		Path: "/v1/experiments", ID: "listExperiments", Summary: "List experiments", Reads: model, Paged: true,
-		Params: []apicore.EndpointParam{
+		Params: []api.EndpointParam{
 			{
 				Name:  "status",
 				About: "Only experiments with this status.",
 				OneOf: []string{experiment.Defined, experiment.Running, experiment.Stopped},
 			},
 		},
-		Handle: func(ctx context.Context, r apicore.EndpointRequest) (apicore.EndpointResponse, error) {
+		Handle: func(ctx context.Context, r api.EndpointRequest) (api.EndpointResponse, error) {
 			page, err := reader.List(ctx, r.Params["status"], r.Cursor, r.Limit)
-			return apicore.EndpointResponse{States: page.Items, Cursor: page.Cursor}, err
+			return api.EndpointResponse{States: page.Items, Cursor: page.Cursor}, err
 		},
 	}, {
 		Path:    "/v1/experiments/{id}",
@@ -31,9 +31,9 @@ func endpoints(model readstore.Model, reader results.Reader, follower *assignmen
 		Summary: "Get an experiment",
 		About:   "The ETag is the experiment's version.",
 		Reads:   model,
-		Handle: func(ctx context.Context, r apicore.EndpointRequest) (apicore.EndpointResponse, error) {
+		Handle: func(ctx context.Context, r api.EndpointRequest) (api.EndpointResponse, error) {
 			found, err := reader.Get(ctx, r.Stream)
-			return apicore.EndpointResponse{States: found}, err
+			return api.EndpointResponse{States: found}, err
 		},
 	}, {
 		Path:     "/v1/experiments/{id}/results",
@@ -43,10 +43,10 @@ func endpoints(model readstore.Model, reader results.Reader, follower *assignmen
 		Response: experiment.Report{},
 		About: "The verdict according to the plan, and the numbers behind it. The verdict is `blocked`, with " +
 			"reasons, if the numbers cannot be trusted.",
-		Handle: func(ctx context.Context, r apicore.EndpointRequest) (apicore.EndpointResponse, error) {
+		Handle: func(ctx context.Context, r api.EndpointRequest) (api.EndpointResponse, error) {
 			report, err := reader.Results(ctx, r.Stream)
 			if err != nil {
-				return apicore.EndpointResponse{Body: report}, err
+				return api.EndpointResponse{Body: report}, err
 			}
 
 			// A unit, such as a customer, takes part only in the earliest experiment that covers it. Earlier
@@ -59,7 +59,7 @@ func endpoints(model readstore.Model, reader results.Reader, follower *assignmen
 				}
 			}
 
-			return apicore.EndpointResponse{Body: report}, nil
+			return api.EndpointResponse{Body: report}, nil
 		},
 	}, {
 		Path:     "/v1/experiments/{id}/assignment",
@@ -68,13 +68,13 @@ func endpoints(model readstore.Model, reader results.Reader, follower *assignmen
 		Response: experiment.Shown{},
 		About: "The variant is computed from the plan, and is the same on every server. This request changes " +
 			"nothing: a unit counts only once it sends a command.",
-		Params: []apicore.EndpointParam{
+		Params: []api.EndpointParam{
 			{Name: "unit", About: "The ID of the customer, stream or user, depending on the unit of the plan."},
 		},
 		Self: "unit", // users need no permission to query their own variant
-		Handle: func(_ context.Context, r apicore.EndpointRequest) (apicore.EndpointResponse, error) {
+		Handle: func(_ context.Context, r api.EndpointRequest) (api.EndpointResponse, error) {
 			shown, err := follower.Variant(r.Stream, r.Params["unit"])
-			return apicore.EndpointResponse{Body: shown}, err
+			return api.EndpointResponse{Body: shown}, err
 		},
 	}}
 	for i := range all {

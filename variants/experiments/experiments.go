@@ -14,15 +14,15 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
@@ -62,7 +62,7 @@ var aggregate = aggregates.MustTypeOf(domain.Aggregate)
 
 // projection returns the projection of experiments. It also reads the events of the other aggregate types that the API
 // exposes, because an experiment can test their variants.
-func projection(exposedTypes []*aggregates.Type) pgmodel.Projection {
+func projection(exposedTypes []*aggregates.Type) readmodel.Projection {
 	var others []string
 	for _, t := range exposedTypes {
 		if t != aggregate {
@@ -105,7 +105,7 @@ func serve(_ context.Context, services *program.Services) (program.Served, error
 	services.Ops.Register("experiments", follower.Ready)
 	exposedTypes := services.Program.Open()
 	reader := results.NewReader(services.Consumers.Store.Pool())
-	var added api.Extensions
+	var added apiserver.Extensions
 	added.Endpoints = endpoints(readModel(services.Program), reader, follower)
 	added.Assigner = assigner{follower}
 	added.Check = func(t *aggregates.Type, command any) *event.FieldError {
@@ -118,11 +118,11 @@ func serve(_ context.Context, services *program.Services) (program.Served, error
 	return program.Served{API: added}, nil
 }
 
-// assigner is the apicore.Assigner of the running experiments.
+// assigner is the api.Assigner of the running experiments.
 type assigner struct{ *assignments.Follower }
 
 // Assign returns the assignment of a command in text form, or "" if no running experiment covers the command.
-func (a assigner) Assign(aggregate string, units apicore.Units) string {
+func (a assigner) Assign(aggregate string, units api.Units) string {
 	return a.Follower.Assign(aggregate, func(kind string) string {
 		switch kind {
 		case experiment.Stream:

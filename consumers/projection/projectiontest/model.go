@@ -18,15 +18,15 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/custom"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/tenancy"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -39,7 +39,7 @@ type Model struct {
 	t          testing.TB
 	readers    *pgxpool.Pool
 	session    runner.Session
-	checkpoint pgmodel.Checkpoint
+	checkpoint readmodel.Checkpoint
 	versions   map[event.StreamKey]event.Version
 	tenant     string
 }
@@ -47,7 +47,7 @@ type Model struct {
 // setupTimeout is long because the PostgreSQL binaries may have to be downloaded.
 const setupTimeout = 5 * time.Minute
 
-var partition = pgmodel.Partition{Aggregate: "test", Source: pgmodel.Events, TopicID: [16]byte{1}}
+var partition = readmodel.Partition{Aggregate: "test", Source: readmodel.Events, TopicID: [16]byte{1}}
 
 // Given starts a PostgreSQL server, as `cqrsflow dev` does, and creates the read model's tables. The server stops at
 // the end of the test.
@@ -56,7 +56,7 @@ func Given(t testing.TB, spec projection.Spec) *Model {
 	return start(t, modelOf(t, spec))
 }
 
-func modelOf(t testing.TB, spec projection.Spec) pgmodel.ReadModel {
+func modelOf(t testing.TB, spec projection.Spec) readmodel.ReadModel {
 	t.Helper()
 	if err := custom.CheckSpec(spec); err != nil {
 		t.Fatal(err)
@@ -65,21 +65,21 @@ func modelOf(t testing.TB, spec projection.Spec) pgmodel.ReadModel {
 	return custom.FromSpec(spec)
 }
 
-func start(t testing.TB, m pgmodel.ReadModel) *Model {
+func start(t testing.TB, m readmodel.ReadModel) *Model {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
 	quiet := slog.New(slog.DiscardHandler)
-	server, err := embedded.Start(ctx, embedded.Config{DataDir: t.TempDir(), Logger: quiet})
+	server, err := pgserver.Start(ctx, pgserver.Config{DataDir: t.TempDir(), Logger: quiet})
 	if err != nil {
 		t.Fatalf("cannot start PostgreSQL for the test: %v", err)
 	}
 	t.Cleanup(func() { _ = server.Close() })
-	if err := pgstore.Migrate(ctx, pgstore.Config{URL: server.URL()}, m); err != nil {
+	if err := postgres.Migrate(ctx, postgres.Config{URL: server.URL()}, m); err != nil {
 		t.Fatal(err)
 	}
 
-	store, err := pgstore.Open(ctx, pgstore.Config{URL: server.URL(), Logger: quiet})
+	store, err := postgres.Open(ctx, postgres.Config{URL: server.URL(), Logger: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func (m *Model) In(tenant string) *Model {
 // test fails immediately. To test an erasure, pass decider.Forget(subject) or decider.ForgetAll() as an event.
 func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 	m.t.Helper()
-	batch := &pgmodel.Batch{Partition: partition, From: m.checkpoint}
+	batch := &readmodel.Batch{Partition: partition, From: m.checkpoint}
 	key := event.Address{Tenant: m.tenant, Stream: stream}.Key()
 	for i, body := range events {
 		if forgotten, ok := body.(*decider.Forgotten); ok {
@@ -146,7 +146,7 @@ func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 		})
 	}
 
-	batch.To = pgmodel.Checkpoint{
+	batch.To = readmodel.Checkpoint{
 		TopicID:       partition.TopicID,
 		Next:          m.checkpoint.Next + int64(len(events)),
 		CommandOffset: m.checkpoint.Next,

@@ -4,8 +4,8 @@ package depot
 
 import (
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/inbound"
-	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/outbound"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/docs/examples/depot/prices"

@@ -7,10 +7,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/inbound"
-	"github.com/cqrsflow/cqrsflow/consumers/outbound"
-	"github.com/cqrsflow/cqrsflow/consumers/registry"
-	"github.com/cqrsflow/cqrsflow/consumers/registry/avro"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry/avro"
 	depotv1 "github.com/cqrsflow/cqrsflow/docs/examples/depot/v1"
 	"github.com/cqrsflow/cqrsflow/event"
 )

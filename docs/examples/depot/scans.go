@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound"
 	depotv1 "github.com/cqrsflow/cqrsflow/docs/examples/depot/v1"
 	"github.com/cqrsflow/cqrsflow/event"
 )

@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
-	"github.com/cqrsflow/cqrsflow/embedded"
-	"github.com/cqrsflow/cqrsflow/web/console"
-	"github.com/cqrsflow/cqrsflow/web/gateway"
+	"github.com/cqrsflow/cqrsflow/extras/console"
+	"github.com/cqrsflow/cqrsflow/extras/embedded"
+	"github.com/cqrsflow/cqrsflow/gateway"
 
 	ticketv1 "example.com/shop/ticket/v1"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 )
 
 // StartEmbedded returns the address of a new broker, and the URL of a new PostgreSQL for its superuser. Both
@@ -19,12 +19,13 @@ func StartEmbedded(t testing.TB) (broker, postgresURL string) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 
-	cluster, err := kafka.Start(t.Context(), kafka.Config{Listener: listener, DataDir: t.TempDir(), Logger: logger})
+	cluster, err := kafkaserver.Start(t.Context(),
+		kafkaserver.Config{Listener: listener, DataDir: t.TempDir(), Logger: logger})
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, cluster.Close()) })
 
-	config := postgres.Config{DataDir: t.TempDir(), Disposable: true, Logger: logger}
-	database, err := postgres.Start(t.Context(), config)
+	config := pgserver.Config{DataDir: t.TempDir(), Disposable: true, Logger: logger}
+	database, err := pgserver.Start(t.Context(), config)
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, database.Close()) })
 

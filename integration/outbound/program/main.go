@@ -11,11 +11,11 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/connectors/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/personaldata"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 )
 
 func main() {

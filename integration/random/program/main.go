@@ -24,9 +24,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
-	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 // release returns 1 or 2. The second release is built from a schema in which people have no nickname. It adds rewards:

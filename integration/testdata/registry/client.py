@@ -4,7 +4,7 @@
     client.py write BROKERS FILE       writes the records of such a file to Kafka
     client.py read REGISTRY BROKERS N  prints the first N records of each outbound topic
 
-The output of "encode" is also the file consumers/registry/testdata/python.json.
+The output of "encode" is also the file consumers/connectors/registry/testdata/python.json.
 """
 
 import base64

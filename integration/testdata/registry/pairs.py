@@ -2,7 +2,7 @@
 
     pairs.py SEED COUNT    prints COUNT pairs for Avro and COUNT pairs for protobuf, as lines of JSON
 
-The output of "pairs.py 1 40" is the file consumers/registry/testdata/pairs.jsonl. To try other pairs, replace that
+The output of "pairs.py 1 40" is the file consumers/connectors/registry/testdata/pairs.jsonl. To try other pairs, replace that
 file, and run TestGeneratedPairsOfSchemas.
 
 The reader's schema is the writer's schema after harmless changes. Half of the pairs also get one change after which the

@@ -9,11 +9,11 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -32,9 +32,9 @@ type Catalog struct {
 	Logs  []*aggregates.Type
 	Lists []*listing.List
 	// Projections are the PostgreSQL projections other than Lists.
-	Projections []pgmodel.Projection
+	Projections []readmodel.Projection
 	// Indexes are the custom search indexes.
-	Indexes []pgmodel.Projection
+	Indexes []readmodel.Projection
 	// Reactors also contains the outbound topics.
 	Reactors    []consumerserver.Reactor
 	Subscribers []consumerserver.Subscriber
@@ -59,11 +59,11 @@ func (c *Catalog) Models() []readstore.Model { return c.modelsOf(c.ReadModels())
 // IndexModels is like Models, but returns the custom search indexes.
 func (c *Catalog) IndexModels() []readstore.Model { return c.modelsOf(c.Indexes) }
 
-func (c *Catalog) modelsOf(projections []pgmodel.Projection) []readstore.Model {
+func (c *Catalog) modelsOf(projections []readmodel.Projection) []readstore.Model {
 	var out []readstore.Model
 	for _, p := range projections {
 		m := readstore.Model{Name: p.Model.Name(), Tenanted: aggregates.HasTenants(c.Logs, p.Aggregates)}
-		_, m.IsIndex = p.Model.(pgmodel.Mirror)
+		_, m.IsIndex = p.Model.(readmodel.Mirror)
 
 		for _, name := range p.Aggregates {
 			m.Aggregates = append(m.Aggregates, aggregates.LogOf(c.Logs, name).Name)
@@ -97,8 +97,8 @@ func (c *Catalog) PersonalLogs() (names []string) {
 }
 
 // ReadModels returns the projections of all read models, including those of lists.
-func (c *Catalog) ReadModels() []pgmodel.Projection {
-	var out []pgmodel.Projection
+func (c *Catalog) ReadModels() []readmodel.Projection {
+	var out []readmodel.Projection
 	for _, l := range c.Lists {
 		out = append(out, consumerserver.ListProjection(l))
 	}
@@ -165,7 +165,7 @@ func (c *Catalog) Lookup(name string) (*aggregates.Type, bool) {
 // Builtins describes the parts that cqrsflow contains without any additions.
 type Builtins struct {
 	Types, Closed []*aggregates.Type
-	Projections   []pgmodel.Projection
+	Projections   []readmodel.Projection
 	// ReservedNames are further names of consumer groups, which added parts must not use.
 	ReservedNames []string
 	// Paths are the paths of the built-in HTTP API, which added parts must not use.

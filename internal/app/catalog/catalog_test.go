@@ -24,8 +24,8 @@ import (
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	benchv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -293,7 +293,7 @@ func TestMistakes(t *testing.T) {
 		},
 	} {
 		_, err := resolve(Builtins{
-			Projections: []pgmodel.Projection{
+			Projections: []readmodel.Projection{
 				{Model: consumerserver.CustomModel(sales.Daily)},
 				{Model: claims{consumerserver.CustomModel(sales.Daily)}},
 			},
@@ -348,7 +348,7 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 }
 
 // claims is a read model with that name.
-type claims struct{ pgmodel.ReadModel }
+type claims struct{ readmodel.ReadModel }
 
 func (claims) Name() string { return "claims" }
 

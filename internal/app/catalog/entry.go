@@ -13,10 +13,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
@@ -48,7 +48,7 @@ type Entry struct {
 	Route      *routeapi.Route
 	Worker     *Worker
 	// Indexes contains a function for each custom search index, which connects the index to the program's lists.
-	Indexes []func([]*listing.List) (pgmodel.Projection, error)
+	Indexes []func([]*listing.List) (readmodel.Projection, error)
 	// Removed contains the names of parts that earlier releases had.
 	Removed []string
 	// Tenants turns on multi-tenancy for all aggregate types, except those that are declared with decider.Shared.

@@ -1,8 +1,8 @@
 package catalog
 
 import (
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 

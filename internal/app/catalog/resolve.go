@@ -9,8 +9,8 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
@@ -95,7 +95,7 @@ func configErrorf(format string, args ...any) error {
 }
 
 // reserveModel reserves a read model's name and views.
-func (r *resolver) reserveModel(owner string, model pgmodel.ReadModel) error {
+func (r *resolver) reserveModel(owner string, model readmodel.ReadModel) error {
 	if err := r.reserveName(owner, "read model", model.Name()); err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (r *resolver) addList(entry Entry) error {
 
 	r.catalog.Lists = append(r.catalog.Lists, list)
 	if len(list.SearchFields) > 0 {
-		if err := r.reserveName("this program", "read model", list.Name()+pgmodel.MirrorSuffix); err != nil {
+		if err := r.reserveName("this program", "read model", list.Name()+readmodel.MirrorSuffix); err != nil {
 			return err
 		}
 	}

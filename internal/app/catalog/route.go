@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 

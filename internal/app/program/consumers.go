@@ -6,7 +6,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // Consumers returns all consumers of the "project" role: the consumers of the features, the built-in "history"
@@ -42,7 +42,7 @@ var kindOrder = []contract.Kind{contract.Projection, contract.Subscriber, contra
 
 // Verifiable returns the projections whose rows depend only on the events, so that they can be compared with the
 // log.
-func (p *Program) Verifiable(s *config.Settings) (out []pgmodel.Projection) {
+func (p *Program) Verifiable(s *config.Settings) (out []readmodel.Projection) {
 	for _, c := range p.Consumers(s) {
 		if c.Kind == contract.Projection && !c.Unverifiable {
 			out = append(out, c.Projection)

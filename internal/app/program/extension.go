@@ -5,11 +5,11 @@ import (
 	"net/http"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
@@ -54,7 +54,7 @@ type Vault interface {
 // Served is the result of Extension.Serve. The zero value adds nothing.
 type Served struct {
 	// API contains the additions to the HTTP API of the role "api".
-	API api.Extensions
+	API apiserver.Extensions
 	// Backend is served on the public port, behind the gateway if there is one.
 	Backend *Backend
 	// OnOperationsPort contains handlers for the operations port, by their patterns.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 )
 
 // PrincipalKeysFile is the name of the file that contains the value of the setting "principal.keys".

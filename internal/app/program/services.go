@@ -50,7 +50,7 @@ type PublicPort struct {
 	AwaitRequests func()
 }
 
-// Authenticate implements apicore.Authenticate with the Authenticator.
+// Authenticate implements api.Authenticate with the Authenticator.
 func (p PublicPort) Authenticate(r *http.Request) (context.Context, error) {
 	caller, err := p.Authenticator.Authenticate(r.Context(), r)
 	return principal.NewContext(r.Context(), caller.Principal), err

@@ -19,7 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 )
 
 // outages are the errors that always mean that a server, or the connection to it, has failed.

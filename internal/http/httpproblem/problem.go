@@ -1,6 +1,6 @@
 // Package httpproblem defines the errors that HTTP clients see: RFC 9457 problems with a stable code. Handlers return a
-// Problem like any other error, and write it as the response. The problems of internal/http/api have the same shape,
-// with additional fields about commands.
+// Problem like any other error, and write it as the response. The problems of internal/app/apiserver have the same
+// shape, with additional fields about commands.
 package httpproblem
 
 import (

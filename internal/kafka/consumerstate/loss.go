@@ -68,7 +68,7 @@ func (t *Topic) changedPauses(before, after map[string]Pause) []*kgo.Record {
 
 const databaseKey = "database"
 
-// Database is the copy of pgstore.Identity.
+// Database is the copy of postgres.Identity.
 type Database struct {
 	ID        string    `json:"id"`
 	SettledAt time.Time `json:"settledAt"`

@@ -1,5 +1,5 @@
 // Package pgmigrate migrates PostgreSQL schemas. Schema is for components that have a single schema. Read models have a
-// schema for each version, which package pgstore migrates with Apply.
+// schema for each version, which package postgres migrates with Apply.
 package pgmigrate
 
 import (

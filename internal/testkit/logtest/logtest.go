@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -77,7 +77,7 @@ func New(t testing.TB, partitions int32, aggregates ...string) *Log {
 		t.Fatalf("start kfake: %v", err)
 	}
 
-	embedded.LimitByPartition(cluster)
+	kafkaserver.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
 	log := &Log{Cluster: cluster, Partitions: partitions}
 	log.mu.versions = map[string]event.Version{}

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -21,7 +21,7 @@ func OwnServer(t testing.TB) string {
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 
-	own, err := postgres.Start(ctx, serverConfig(t.TempDir()))
+	own, err := pgserver.Start(ctx, serverConfig(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/goleak"
 
-	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -24,7 +24,7 @@ import (
 const startTimeout = 5 * time.Minute
 
 var (
-	server    *postgres.Server // the shared server; nil under -short
+	server    *pgserver.Server // the shared server; nil under -short
 	databases atomic.Int64     // the number of databases so far, which makes their names unique
 )
 
@@ -58,7 +58,7 @@ func runWithServer(m *testing.M) (code int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 
-	server, err = postgres.Start(ctx, serverConfig(dir))
+	server, err = pgserver.Start(ctx, serverConfig(dir))
 	if err != nil {
 		return 1, fmt.Errorf("start the embedded PostgreSQL: %w", err)
 	}
@@ -67,8 +67,8 @@ func runWithServer(m *testing.M) (code int, err error) {
 	return code, errors.Join(err, server.Close())
 }
 
-func serverConfig(dir string) postgres.Config {
-	return postgres.Config{DataDir: dir, Disposable: true, Logger: slog.New(slog.DiscardHandler)}
+func serverConfig(dir string) pgserver.Config {
+	return pgserver.Config{DataDir: dir, Disposable: true, Logger: slog.New(slog.DiscardHandler)}
 }
 
 // runAndFindLeaks runs the tests and returns their exit code. The error reports goroutines that are still running.

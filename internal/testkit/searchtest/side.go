@@ -12,10 +12,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Side is a list in PostgreSQL. The aggregate type must use its states as events, as enginetest.Latest does. The tests
@@ -55,8 +55,8 @@ func New(t testing.TB, url string, typ *aggregates.Type, options listing.Options
 }
 
 // Partition returns the partition of all events of an aggregate type.
-func Partition(aggregate string) pgmodel.Partition {
-	return pgmodel.Partition{Aggregate: aggregate, Source: pgmodel.Events, TopicID: [16]byte{7}}
+func Partition(aggregate string) readmodel.Partition {
+	return readmodel.Partition{Aggregate: aggregate, Source: readmodel.Events, TopicID: [16]byte{7}}
 }
 
 // began is when the first event was recorded. Each further event is recorded a second later.
@@ -76,13 +76,13 @@ func (s *Side) Event(stream string, version event.Version, state proto.Message) 
 }
 
 // Batch returns events as the next batch of a session.
-func Batch(session enginetest.Session, events ...event.Recorded) *pgmodel.Batch {
+func Batch(session enginetest.Session, events ...event.Recorded) *readmodel.Batch {
 	last := events[len(events)-1]
 	from, _ := session.Checkpoint()
-	return &pgmodel.Batch{
+	return &readmodel.Batch{
 		Partition: Partition(last.Aggregate),
 		From:      from,
-		To:        pgmodel.Checkpoint{TopicID: [16]byte{7}, Next: last.Offset + 1, CommandOffset: last.CommandOffset},
+		To:        readmodel.Checkpoint{TopicID: [16]byte{7}, Next: last.Offset + 1, CommandOffset: last.CommandOffset},
 		Events:    events,
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
@@ -48,8 +48,8 @@ func Spec(names pgschema.Names) projection.Spec {
 }
 
 // Projection returns [Spec] together with the events that it reads.
-func Projection(names pgschema.Names) pgmodel.Projection {
-	return pgmodel.Projection{
+func Projection(names pgschema.Names) readmodel.Projection {
+	return readmodel.Projection{
 		Model:      consumerserver.CustomModel(Spec(names)),
 		Aggregates: []string{"user"},
 		Wants:      map[string][]string{"user": {codec.NameOf[*userv1.UserErased]()}},

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-// Recorder records the actions of operators and administrators. consumeradmin.Admin describes its methods.
+// Recorder records the actions of operators and administrators. admin.Admin describes its methods.
 type Recorder interface {
 	Record(ctx context.Context, action jobs.Action) error
 	Perform(ctx context.Context, action jobs.Action, change func() error) error

@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -118,8 +118,8 @@ func (b *backlog) stopProcesses() {
 	clear(b.processes)
 }
 
-func (b *backlog) models() []pgmodel.Indexed {
-	return []pgmodel.Indexed{b.db.listModel(), consumerserver.HistoryProjection().Model.(pgmodel.Indexed)}
+func (b *backlog) models() []readmodel.Indexed {
+	return []readmodel.Indexed{b.db.listModel(), consumerserver.HistoryProjection().Model.(readmodel.Indexed)}
 }
 
 func (b *backlog) tablesOf(version int) resultTables {

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 )
 
 // kafka starts a broker for the test, and checks at the end that nothing is left on it.
@@ -28,7 +28,7 @@ func kafka(t *testing.T) []kgo.Opt {
 		t.Fatal(err)
 	}
 
-	embedded.LimitByPartition(c)
+	kafkaserver.LimitByPartition(c)
 	t.Cleanup(c.Close)
 	opts := []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...)}
 	cl, err := kgo.NewClient(opts...)

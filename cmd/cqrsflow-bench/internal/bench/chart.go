@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 )
 
 // The layout of the chart, in pixels.

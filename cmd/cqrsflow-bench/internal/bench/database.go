@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
 // SQL configures the database of a benchmark.
@@ -88,8 +88,8 @@ func (d *Database) settings(prefix string) *config.Settings {
 }
 
 // listModel returns the read model of the list of orders.
-func (d *Database) listModel() pgmodel.Indexed {
-	return consumerserver.ListProjection(d.List).Model.(pgmodel.Indexed)
+func (d *Database) listModel() readmodel.Indexed {
+	return consumerserver.ListProjection(d.List).Model.(readmodel.Indexed)
 }
 
 // Close removes the database, even if the benchmark was interrupted.

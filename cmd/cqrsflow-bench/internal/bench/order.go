@@ -8,7 +8,7 @@ import (
 	shop "github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
 // orderAggregate is the order of the sample shop, except that it keeps only its latest note. So one order accepts any

@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	shoporder "github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
-	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 // gatewayRole is the child that runs the roles gateway and api, with access tokens and the shop's policies.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
 // queryPeer is the handler that a team would write with pgx. It reads the table of the list with the same indexes and

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // The benchmark "ycsb" is YCSB-T as in Psarakis et al., "Styx: Transactional Stateful Functions on Streaming

@@ -12,9 +12,9 @@ import (
 	"example.com/shop/ticket"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/web/console"
+	"github.com/cqrsflow/cqrsflow/extras/console"
+	"github.com/cqrsflow/cqrsflow/extras/embedded"
 )
 
 func main() {

@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/web/console"
-	"github.com/cqrsflow/cqrsflow/web/gateway"
+	"github.com/cqrsflow/cqrsflow/extras/console"
+	"github.com/cqrsflow/cqrsflow/gateway"
 )
 
 func main() {

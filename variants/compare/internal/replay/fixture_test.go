@@ -21,7 +21,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
@@ -57,7 +57,7 @@ func newFixture(t testing.TB, partitions int32) *fixture {
 		t.Fatal(err)
 	}
 
-	embedded.LimitByPartition(cluster)
+	kafkaserver.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
 	return &fixture{
 		t:     t,

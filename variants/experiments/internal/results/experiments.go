@@ -15,7 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
@@ -38,12 +38,12 @@ type Model struct {
 	Type *aggregates.Type
 }
 
-var _ pgmodel.ReadModel = Model{}
+var _ readmodel.ReadModel = Model{}
 
 // Projection returns the projection. It reads the events of experiments, and the events of the other aggregate types
 // that were decided under an experiment.
-func Projection(experiment *aggregates.Type, others ...string) pgmodel.Projection {
-	return pgmodel.Projection{
+func Projection(experiment *aggregates.Type, others ...string) readmodel.Projection {
+	return readmodel.Projection{
 		Model: Model{Type: experiment}, Aggregates: append([]string{Aggregate}, others...),
 		Filter: func(e *event.Envelope) bool { return e.Aggregate == Aggregate || e.Variant != "" },
 	}
@@ -75,12 +75,12 @@ func (Model) Views() map[string]string {
 }
 
 // Apply folds the experiments in the batch, and adds the units and values in its events.
-func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
-	byPartition := map[pgmodel.Partition]*pgmodel.Batch{}
+func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) error {
+	byPartition := map[readmodel.Partition]*readmodel.Batch{}
 	for _, e := range b.Events {
-		partition := pgmodel.Partition{Aggregate: e.Aggregate, Number: e.Partition}
+		partition := readmodel.Partition{Aggregate: e.Aggregate, Number: e.Partition}
 		if byPartition[partition] == nil {
-			byPartition[partition] = &pgmodel.Batch{Partition: partition, Gaps: b.Gaps}
+			byPartition[partition] = &readmodel.Batch{Partition: partition, Gaps: b.Gaps}
 		}
 
 		byPartition[partition].Events = append(byPartition[partition].Events, e)
@@ -96,7 +96,7 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 }
 
 // applyPartition is Apply for the events of one partition.
-func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, batch *pgmodel.Batch) error {
+func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, batch *readmodel.Batch) error {
 	if batch.Partition.Aggregate == Aggregate {
 		if err := m.fold(ctx, tx, batch); err != nil {
 			return err
@@ -118,5 +118,5 @@ func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, batch *pgmodel.Bat
 	return sums.store(ctx, tx, batch.Partition)
 }
 
-// Parallel implements pgmodel.Parallel: each partition has its own rows of sums.
+// Parallel implements readmodel.Parallel: each partition has its own rows of sums.
 func (Model) Parallel() bool { return true }

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -41,7 +41,7 @@ type fixture struct {
 	query results.Reader
 }
 
-func projection(t *testing.T) pgmodel.Projection {
+func projection(t *testing.T) readmodel.Projection {
 	return results.Projection(aggregates.MustTypeOf(domain.Aggregate), "order")
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // row is an experiment while events are folded into it.
@@ -22,7 +22,7 @@ type row struct {
 }
 
 // fold applies the events of experiments to their rows.
-func (m Model) fold(ctx context.Context, tx pgx.Tx, batch *pgmodel.Batch) error {
+func (m Model) fold(ctx context.Context, tx pgx.Tx, batch *readmodel.Batch) error {
 	rows, err := m.load(ctx, tx, batch)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (m Model) fold(ctx context.Context, tx pgx.Tx, batch *pgmodel.Batch) error 
 }
 
 // load returns a row for each experiment in the batch. A new experiment has the initial state.
-func (m Model) load(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) (map[event.StreamID]*row, error) {
+func (m Model) load(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) (map[event.StreamID]*row, error) {
 	rows := map[event.StreamID]*row{}
 	var ids []string
 	for i := range b.Events {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
@@ -90,7 +90,7 @@ const addMeasures = `INSERT INTO experiment_measures AS t (experiment, source, f
 	ON CONFLICT (experiment, source, field, unit, aggregate, partition) DO UPDATE SET total = t.total + excluded.total`
 
 // store adds the sums to the tables.
-func (s *sums) store(ctx context.Context, tx pgx.Tx, partition pgmodel.Partition) error {
+func (s *sums) store(ctx context.Context, tx pgx.Tx, partition readmodel.Partition) error {
 	if seen := &s.seen; len(seen.units) > 0 {
 		_, err := tx.Exec(ctx, insertUnits, partition.Aggregate, partition.Number,
 			seen.experiments, seen.units, seen.variants)

@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/docs/examples/depot"
-	"github.com/cqrsflow/cqrsflow/embedded"
-	"github.com/cqrsflow/cqrsflow/web/gateway"
+	"github.com/cqrsflow/cqrsflow/extras/embedded"
+	"github.com/cqrsflow/cqrsflow/gateway"
 )
 
 // prices contains the price of each zone, in cents. A real service would look them up in another system.

@@ -1,0 +1,88 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+)
+
+var _ admin.Consumer = (*Engine)(nil)
+
+// extentTimeout limits the status's requests to Kafka, so that a broken topic does not hide the rest of the status.
+const extentTimeout = 2 * time.Second
+
+// Kind implements admin.Consumer.
+func (e *Engine) Kind() contract.Kind { return contract.Inbound }
+
+// Groups implements admin.Consumer.
+func (e *Engine) Groups() []consumerstate.Group {
+	return []consumerstate.Group{{ID: groupName(e.cfg.Prefix, e.cfg.Name)}, {ID: e.markerName()}}
+}
+
+// Status implements admin.Consumer. It does not use the measurement.
+func (e *Engine) Status(ctx context.Context, _ *admin.Measurement) (operator.ConsumerStatus, error) {
+	state, err := e.cfg.Store.State(ctx)
+	if err != nil {
+		return operator.ConsumerStatus{}, err
+	}
+
+	summary, err := e.cfg.Store.Summary(ctx)
+	if err != nil {
+		return operator.ConsumerStatus{}, err
+	}
+
+	topic := &operator.InboundTopic{Partitions: []operator.FlowPartition{}}
+	status := operator.ConsumerStatus{
+		Topic:        e.cfg.Topic,
+		Problem:      state.Problem,
+		Running:      state.Owner != "" || summary.HasCalls,
+		Waiting:      summary.Waiting,
+		DeadLettered: summary.Dead,
+		Inbound:      topic,
+	}
+	if e.isRemoved() {
+		return status, nil
+	}
+
+	extentCtx, cancel := context.WithTimeout(ctx, extentTimeout)
+	defer cancel()
+	extent, err := ExtentOf(extentCtx, e.cfg.Client, e.cfg.Topic)
+	if err != nil {
+		status.Problem = cmp.Or(status.Problem, err.Error())
+		return status, nil
+	}
+
+	if !status.Running { // An owner publishes this problem itself.
+		if err := e.Check(extentCtx); errors.Is(err, ErrNeedsOperator) {
+			status.Problem = err.Error()
+		}
+	}
+
+	for partition, end := range extent.Ends {
+		lag := extent.Lag(state.Progress, partition)
+		status.Lag += lag
+		topic.Read += end - lag
+		topic.Partitions = append(topic.Partitions,
+			operator.FlowPartition{Partition: int32(partition), Owner: state.Owner, Lag: lag})
+	}
+
+	return status, nil
+}
+
+// Forget implements admin.Consumer.
+func (e *Engine) Forget(ctx context.Context) error {
+	forgotten, err := e.cfg.Store.Forget(ctx)
+	if err == nil && !forgotten {
+		return fmt.Errorf("%w: a process of another release still reads %s", event.ErrInvalid, e.cfg.Name)
+	}
+
+	return err
+}

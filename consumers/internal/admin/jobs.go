@@ -1,0 +1,122 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// JobSource has the jobs of one consumer. It is safe for concurrent use.
+type JobSource interface {
+	// EachJob calls visit for at least the jobs that a filter selects, in any order. Admin sets Job.Paused and
+	// Job.Drop.
+	EachJob(ctx context.Context, filter jobs.Filter, visit func(jobs.Job)) error
+	// CheckJobs returns the reasons why a retry or a drop cannot apply to some of the jobs, besides those of
+	// jobs.Intent. It changes nothing.
+	CheckJobs(ctx context.Context, verb jobs.Verb, selected []jobs.Job) (map[jobs.ID]string, error)
+	// ChangeJobs applies a recorded retry or drop to the jobs that still have their revisions. It can be repeated.
+	ChangeJobs(ctx context.Context, verb jobs.Verb, selected []jobs.Job) error
+}
+
+// isQueued reports whether the jobs of a consumer are rows of package jobqueue.
+func isQueued(consumer Consumer) bool {
+	return consumer.Kind() == contract.Subscriber || consumer.Kind() == contract.Inbound
+}
+
+// sourceOf returns the jobs of a consumer, or nil if its kind has none.
+func (a *Admin) sourceOf(consumer Consumer) JobSource {
+	if isQueued(consumer) {
+		return a.Queue.Of(consumer.Name())
+	}
+
+	source, _ := consumer.(JobSource)
+	return source
+}
+
+// EachJob calls visit for the jobs that a filter selects, in any order. It includes removed consumers. The error wraps
+// event.ErrNotFound if the filter names an unknown consumer.
+func (a *Admin) EachJob(ctx context.Context, filter jobs.Filter, visit func(jobs.Job)) error {
+	if err := filter.Check(); err != nil {
+		return err
+	}
+
+	ledger, err := a.ledger(ctx)
+	if err != nil {
+		return err
+	}
+
+	state, err := a.States.Read(ctx)
+	if err != nil {
+		return err
+	}
+
+	consumers, err := a.oneOrAll(ctx, filter.Consumer)
+	if err != nil {
+		return err
+	}
+
+	matches := filter.Matcher()
+	for _, consumer := range consumers {
+		source := a.sourceOf(consumer)
+		if source == nil {
+			continue
+		}
+
+		_, isPaused := state.Pauses[consumer.Name()]
+		err := source.EachJob(ctx, filter, func(job jobs.Job) {
+			job.Paused = isPaused
+			if job.State == jobs.Dropped {
+				job.Drop = ledger.DropOf(job.ID)
+			}
+			if matches(job) {
+				visit(job)
+			}
+		})
+		if err != nil {
+			return fmt.Errorf("list the jobs of %s: %w", consumer.Name(), err)
+		}
+	}
+
+	return nil
+}
+
+// Jobs returns a page of jobs, with the errors of EachJob.
+func (a *Admin) Jobs(ctx context.Context, request jobs.ListRequest) (jobs.Page, error) {
+	pager, err := jobs.NewPager(request)
+	if err != nil {
+		return jobs.Page{}, err
+	}
+
+	if err := a.EachJob(ctx, request.Filter, pager.Add); err != nil {
+		return jobs.Page{}, err
+	}
+
+	return pager.Page(), nil
+}
+
+// Job returns a job with its history. The error wraps event.ErrNotFound if neither exists.
+func (a *Admin) Job(ctx context.Context, id jobs.ID) (details jobs.Details, err error) {
+	filter := jobs.Filter{Consumer: id.Consumer(), IDs: []jobs.ID{id}}
+	if err := a.EachJob(ctx, filter, func(job jobs.Job) { details.Job = &job }); err != nil {
+		return details, err
+	}
+
+	ledger, err := a.ledger(ctx)
+	if err != nil {
+		return details, err
+	}
+
+	details.Operations = ledger.History(id)
+	if details.Job == nil && len(details.Operations) == 0 {
+		return details, fmt.Errorf("%w: there is no job %s now: it is done, has not been read, or was lost",
+			event.ErrNotFound, id)
+	}
+	if details.Job != nil && details.Job.Source == jobs.SourceRecords {
+		details.Record, err = a.Queue.Record(ctx, id)
+	}
+
+	return details, err
+}

@@ -1,0 +1,304 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Versioned is a Consumer whose progress is stored with package postgres: a projection, a search index or a subscriber.
+type Versioned struct {
+	// Store contains the consumer's versions. It is nil if the consumer was removed from the program.
+	Store rebuild.Store
+	// SchemaVersion is the schema version that this release builds. It is 0 if the consumer was removed.
+	SchemaVersion int
+	// Runner configures the loops that read the log for the consumer. Its version and its sink are not set, because
+	// they differ for each version.
+	Runner runner.Config
+	// Driver runs the consumer. It is nil unless this process has the role "project".
+	Driver *rebuild.Driver
+	// StoresPersonalData is subscriber.Spec.StoresPersonalData.
+	StoresPersonalData bool
+	// IsOptional means that a process is ready without the consumer.
+	IsOptional bool
+
+	admin *Admin
+	kind  contract.Kind
+	// removedVersions are the versions of a consumer that was removed from the program.
+	removedVersions []int
+}
+
+// NewVersioned returns a Versioned without a Driver.
+func (a *Admin) NewVersioned(kind contract.Kind, store rebuild.Store, cfg runner.Config) *Versioned {
+	return &Versioned{Store: store, Runner: cfg, admin: a, kind: kind}
+}
+
+// Name implements Consumer.
+func (s *Versioned) Name() string { return s.Runner.Name }
+
+// Kind implements Consumer.
+func (s *Versioned) Kind() contract.Kind { return s.kind }
+
+// Groups implements Consumer. The offsets of a read model need not be kept, because nothing reads them.
+func (s *Versioned) Groups() (groups []consumerstate.Group) {
+	versions := s.removedVersions
+	if !s.kind.IsReadModel() {
+		versions = []int{contract.EffectVersion}
+	}
+
+	for _, version := range versions {
+		groups = append(groups, consumerstate.Group{ID: s.groupID(version), IsJoined: true})
+	}
+
+	return groups
+}
+
+func (s *Versioned) groupID(version int) string {
+	return contract.GroupID(s.admin.Prefix, s.Name(), version)
+}
+
+// Status implements Consumer.
+func (s *Versioned) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
+	status := operator.ConsumerStatus{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
+	s.addProgress(ctx, m, &status)
+	if s.kind == contract.Subscriber && m.IsFresh && m.state.Pauses[s.Name()].Loss != "" {
+		status.Problem = s.findDoubt(ctx)
+	}
+
+	if s.kind.IsReadModel() {
+		setCounts(&status, m.readModelJobs[s.Name()])
+		return status, nil
+	}
+
+	summary, err := s.admin.Queue.Summary(ctx, s.Name())
+	if err != nil {
+		return status, err
+	}
+
+	setCounts(&status, summary.Counts)
+	status.Running = status.Running || summary.HasCalls
+	if status.Waiting == 0 {
+		return status, nil
+	}
+
+	keys, err := s.admin.Queue.FailingKeys(ctx, s.Name(), maxListedKeys)
+	for _, key := range keys {
+		status.FailingKeys = append(status.FailingKeys, operator.FailingKey{
+			Key:       key.Key,
+			Aggregate: key.Aggregate,
+			Stream:    string(key.Stream),
+			Reason:    key.Reason,
+			Since:     key.Since.UTC(),
+			Probes:    key.Probes,
+		})
+	}
+
+	return status, err
+}
+
+// addProgress sets the fields Running, Reads, Rebuild and Problem.
+func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *operator.ConsumerStatus) {
+	// A partition's lag is the sum over its sources, events and outcomes.
+	byAggregate := map[string]map[int32]operator.FlowPartition{}
+	for _, progress := range m.progress {
+		if progress.Consumer != s.Name() {
+			continue
+		}
+
+		group := m.groups[s.groupID(progress.Version)]
+		status.Running = status.Running || group.members > 0
+		topic := sourceTopic(m.topicsOf(progress.Aggregate), progress.Source)
+		end, _ := m.Ends.Lookup(topic, progress.Partition)
+		if progress.State == operator.VersionBuilding {
+			if status.Rebuild == nil {
+				status.Rebuild = &operator.Rebuild{Version: progress.Version}
+			}
+
+			if group.members == 0 && s.belongsToAnotherRelease(progress) {
+				status.Problem = describeAbandonedRebuild(progress)
+			}
+
+			status.Rebuild.Done += min(progress.Next, end.Offset)
+			status.Rebuild.Total += end.Offset
+			continue
+		}
+
+		// The aggregate is empty if the version has no checkpoints yet.
+		if progress.Aggregate == "" {
+			continue
+		}
+
+		if byAggregate[progress.Aggregate] == nil {
+			byAggregate[progress.Aggregate] = map[int32]operator.FlowPartition{}
+		}
+
+		key := groupPartition{group: group.id, topic: topic, partition: progress.Partition}
+		partition := byAggregate[progress.Aggregate][progress.Partition]
+		partition.Partition = progress.Partition
+		partition.Owner = cmp.Or(partition.Owner, group.owners[topic][progress.Partition])
+		partition.Lag += s.admin.lags.count(ctx, s.admin.Client, key, progress.Next, end.Offset)
+		byAggregate[progress.Aggregate][progress.Partition] = partition
+	}
+
+	for _, log := range s.admin.Logs {
+		partitions := slices.SortedFunc(maps.Values(byAggregate[log]), comparePartitions)
+		if len(partitions) > 0 {
+			status.Reads = append(status.Reads, newInput(log, partitions))
+		}
+	}
+}
+
+// belongsToAnotherRelease reports whether the program has the consumer, but cannot update this version of it.
+func (s *Versioned) belongsToAnotherRelease(progress postgres.Progress) bool {
+	return s.Store != nil && progress.SchemaVersion != s.SchemaVersion
+}
+
+// describeAbandonedRebuild explains a rebuild that another release has requested, and that no process continues. It
+// delays erasures and other rebuilds. Only an operator can cancel it, because a process cannot tell a rollback from a
+// rolling update in which the new processes have yet to start.
+func describeAbandonedRebuild(progress postgres.Progress) string {
+	return fmt.Sprintf("another release has requested version %d, and no process is building it; "+
+		"unless that release is being deployed, run `cqrsflow projection cancel %s`",
+		progress.Version, progress.Consumer)
+}
+
+// sourceTopic returns the topic of a source, or "" for a version that has no checkpoints yet.
+func sourceTopic(topics topology.Topics, source readmodel.Source) string {
+	switch source {
+	case readmodel.Events:
+		return topics.Events
+	case readmodel.Outcomes:
+		return topics.Outcomes
+	default:
+		return ""
+	}
+}
+
+// Report returns the state of the consumer in this process.
+func (s *Versioned) Report() Report {
+	if s.Driver == nil {
+		return Report{}
+	}
+
+	report := Report{Problem: s.Driver.Problem(), Ordered: s.Runner.Ordered}
+	for version, running := range s.Driver.Runners() {
+		for _, status := range running.Status().Partitions {
+			report.DeadLetters += status.DeadLetteredStreams + status.Backlog.Dead
+			report.Waiting += status.Backlog.Waiting
+			report.FailingKeys = append(report.FailingKeys, status.Backlog.FailingKeys...)
+			report.Foreign += status.Foreign
+			if status.Lag < 0 {
+				continue
+			}
+
+			report.Partitions = append(report.Partitions, PartitionReport{
+				Version:        version,
+				Aggregate:      status.Partition.Aggregate,
+				Source:         status.Partition.Source,
+				Partition:      status.Partition.Number,
+				Next:           status.Checkpoint.Next,
+				Lag:            status.Lag,
+				AppliedThrough: status.AppliedThrough,
+			})
+		}
+	}
+
+	return report
+}
+
+// Seek implements Consumer.
+func (s *Versioned) Seek(ctx context.Context, request seek.Request) (operator.SeekPlan, error) {
+	if s.kind.IsReadModel() {
+		return operator.SeekPlan{}, fmt.Errorf(
+			"%w: %[2]s is a read model, whose rows would no longer match its position; to "+
+				"apply the events again, run `cqrsflow projection rebuild %[2]s`", event.ErrInvalid, s.Name())
+	}
+
+	cfg, err := s.subscriberConfig(ctx)
+	if err != nil {
+		return operator.SeekPlan{}, err
+	}
+
+	if err := s.checkErasures(ctx, cfg, request); err != nil {
+		return operator.SeekPlan{}, err
+	}
+
+	plan, err := runner.Seek(ctx, cfg, s.admin.Client, request)
+	if plan.Repeats > 0 {
+		plan.Note(noteRepeatedCalls)
+	}
+
+	return plan, err
+}
+
+func (s *Versioned) subscriberConfig(ctx context.Context) (cfg runner.Config, err error) {
+	cfg = s.Runner
+	cfg.Version = contract.EffectVersion
+	cfg.Sink, err = s.Store.Prepare(ctx, contract.EffectVersion)
+	return cfg, err
+}
+
+// findDoubt returns the reason why a paused subscriber needs a seek, so that the operator learns it before the resume.
+func (s *Versioned) findDoubt(ctx context.Context) (doubt string) {
+	if s.Store == nil {
+		return ""
+	}
+
+	cfg, err := s.subscriberConfig(ctx)
+	if err == nil {
+		doubt, err = runner.Doubt(ctx, cfg, s.admin.Client)
+	}
+	if err != nil {
+		s.admin.Log.Debug("cannot tell whether a subscriber needs a seek; it reports that when it runs", "error", err)
+	}
+
+	return doubt
+}
+
+// checkErasures returns an error if a seek would make a subscriber that stores personal data skip an erasure. The
+// erasure's receipt would then be complete, although the data remains.
+func (s *Versioned) checkErasures(ctx context.Context, cfg runner.Config, request seek.Request) error {
+	if !s.StoresPersonalData {
+		return nil
+	}
+
+	cfg.Wants = map[string][]string{}
+	cfg.Aggregates = map[string]*aggregates.Type{}
+	for log, types := range s.Runner.Wants {
+		if slices.Contains(types, personal.ForgottenType) {
+			cfg.Wants[log] = []string{personal.ForgottenType}
+			cfg.Aggregates[log] = s.Runner.Aggregates[log]
+		}
+	}
+
+	if len(cfg.Wants) == 0 {
+		return nil
+	}
+
+	request.Execute = false
+	plan, err := runner.Seek(ctx, cfg, s.admin.Client, request)
+	if err != nil || plan.Skips == 0 {
+		return err
+	}
+
+	return fmt.Errorf("%w: %s stores personal data, and would skip up to %d erasures; choose an earlier time, or "+
+		"deploy handlers that return consumers.ErrSkip for the unwanted events", event.ErrInvalid, s.Name(), plan.Skips)
+}
+
+// Forget implements Consumer.
+func (s *Versioned) Forget(ctx context.Context) error { return s.admin.Store.Remove(ctx, s.Name()) }

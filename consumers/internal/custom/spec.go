@@ -1,0 +1,116 @@
+// Package custom runs the custom projections of package projection as read models.
+package custom
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// CheckSpec verifies that the fields of a spec fit together. Errors wrap event.ErrConfig.
+func CheckSpec(spec projection.Spec) error {
+	if spec.Apply != nil && len(spec.On) > 0 {
+		return fmt.Errorf("%w: projection %s has both On and Apply; set only one of them", event.ErrConfig, spec.Name)
+	}
+
+	selectsInput := len(spec.Aggregates) > 0 || spec.Outcomes || spec.Raw
+	if spec.Apply == nil && selectsInput {
+		return fmt.Errorf("%w: projection %s sets Aggregates, Outcomes or Raw, which need Apply; with On, the "+
+			"handlers select the events", event.ErrConfig, spec.Name)
+	}
+
+	return nil
+}
+
+// ProjectionOf returns the projection of a spec. If the spec has handlers, the caller must set Wants and Aggregates.
+func ProjectionOf(spec projection.Spec) readmodel.Projection {
+	p := readmodel.Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
+	if spec.Outcomes {
+		p.Sources = []readmodel.Source{readmodel.Events, readmodel.Outcomes}
+		p.WantsOutcome = func(o *wire.Outcome) bool { return readmodel.IsEventless(o) && !o.TenantUnverified }
+	}
+
+	return p
+}
+
+// FromSpec returns the read model of a spec.
+func FromSpec(spec projection.Spec) readmodel.ReadModel {
+	if spec.SQLViews == nil {
+		spec.SQLViews = map[string]string{spec.Name: spec.Name}
+	}
+
+	if spec.Apply != nil || spec.Durable { // shared transactions are not durable
+		return specModel{spec}
+	}
+
+	return queuedSpec{specModel{spec}}
+}
+
+// specModel implements all optional interfaces except Queued, because they have no effect if their methods return zero
+// values.
+type specModel struct{ spec projection.Spec }
+
+// queuedSpec is a specModel that is also Queued.
+type queuedSpec struct{ specModel }
+
+var (
+	_ readmodel.Indexed  = specModel{}
+	_ readmodel.Typed    = specModel{}
+	_ readmodel.Declared = specModel{}
+	_ readmodel.Retained = specModel{}
+	_ readmodel.Durable  = specModel{}
+	_ readmodel.Parallel = specModel{}
+	_ readmodel.Queued   = queuedSpec{}
+)
+
+func (m specModel) Name() string               { return m.spec.Name }
+func (m specModel) SchemaVersion() int         { return m.spec.SchemaVersion }
+func (m specModel) Migrations() fs.FS          { return m.spec.Migrations }
+func (m specModel) Views() map[string]string   { return m.spec.SQLViews }
+func (m specModel) Indexes() map[string]string { return m.spec.Indexes }
+func (m specModel) Columns() []string          { return m.spec.ViewColumns }
+func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
+func (m specModel) Parallel() bool             { return m.spec.Parallel }
+func (m specModel) Durable() bool              { return m.spec.Durable }
+
+// Declares returns the empty string, so that the migrations are compared instead (see Declared).
+func (specModel) Declares() string { return "" }
+
+func (m specModel) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
+	if m.spec.CopyRetained == nil {
+		return nil
+	}
+
+	return m.spec.CopyRetained(ctx, tx, from)
+}
+
+func (m specModel) Apply(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) error {
+	if m.spec.Apply != nil {
+		batch := projection.Batch{Events: b.Events, Gaps: b.Gaps}
+		for i := range b.Outcomes {
+			batch.Outcomes = append(batch.Outcomes, b.Outcomes[i].Public())
+		}
+
+		return m.spec.Apply(ctx, tx, &batch)
+	}
+
+	var statements pgx.Batch
+	m.spec.Queue(&statements, b.Events)
+	if statements.Len() == 0 {
+		return nil
+	}
+
+	return tx.SendBatch(ctx, &statements).Close()
+}
+
+func (m queuedSpec) Queue(_ context.Context, q *pgx.Batch, b *readmodel.Batch, _ readmodel.Tables) error {
+	m.spec.Queue(q, b.Events)
+	return nil
+}

@@ -1,0 +1,265 @@
+// Package deadline sends commands when they are due. A field of a stream's state contains the due time, and the rows of
+// the type's list are the only schedule. So nothing is lost when a process ends, and a change of the state is enough to
+// move or cancel a deadline.
+//
+// Rows can lag behind the log by any amount, so a row that is due only shows that its stream may be due. Each command
+// names its deadline, and the processor decides the command only if the stream's current state is due.
+package deadline
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+)
+
+// Deadline sends a command to each stream of a list when the time in a field of its state has come.
+type Deadline struct {
+	// List contains the streams.
+	List *listing.List
+	// Field contains the due time. It is one of List.Deadlines.
+	Field listing.Field
+	// Command is sent to each stream that is due.
+	Command proto.Message
+}
+
+// Name identifies the deadline, such as "booking.payUntil". The commands' IDs are derived from it.
+func (d Deadline) Name() string { return d.List.Type.Name + "." + d.Field.Name }
+
+// Scheduler sends the commands of one deadline. Several processes may run a Scheduler at the same time, because they
+// all derive the same ID for a command.
+type Scheduler struct {
+	Deadline Deadline
+	// States reads the list.
+	States interface {
+		Due(
+			ctx context.Context, deadline listing.Field, now time.Time, cursor string, limit int,
+		) (readstore.Page[readstore.DueStream], error)
+	}
+	// Do signs a command, publishes it, and waits for its outcome.
+	Do func(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
+	// Now returns the time up to which deadlines are due. Sweep does not need it.
+	Now    func(context.Context) (time.Time, error)
+	Logger *slog.Logger
+
+	// attempts contains the streams that were due in the last sweep, keyed by tenant and ID.
+	attempts map[string]attemptState
+	// status is the result of the last sweep, or nil.
+	status atomic.Pointer[Status]
+}
+
+// Status describes the last sweep of a Scheduler.
+type Status struct {
+	// Waiting counts the streams that were due.
+	Waiting int
+	// Problem is the reason why commands cannot be sent, or why streams stay due after their command. It is usually "".
+	Problem string
+}
+
+// Status returns the result of the last sweep. It is safe for concurrent use.
+func (s *Scheduler) Status() Status {
+	if status := s.status.Load(); status != nil {
+		return *status
+	}
+
+	return Status{}
+}
+
+// HasDue reports whether a stream is due now, which Status shows only after the next sweep. It is safe for concurrent
+// use.
+func (s *Scheduler) HasDue(ctx context.Context) (bool, error) {
+	now, err := s.Now(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	page, err := s.States.Due(ctx, s.Deadline.Field, now, "", 1)
+	return len(page.Items) > 0, err
+}
+
+// publishStatus sets the status after a sweep, whose error may be nil.
+func (s *Scheduler) publishStatus(sweepErr error) {
+	status := &Status{Waiting: len(s.attempts)}
+	var stuck []string
+	for stream, attempt := range s.attempts {
+		if attempt.reported {
+			stuck = append(stuck, strings.TrimPrefix(stream, "/"))
+		}
+	}
+
+	if sweepErr != nil {
+		status.Problem = sweepErr.Error()
+	} else if len(stuck) > 0 {
+		status.Problem = fmt.Sprintf("%d streams stay due after the command of their deadline, such as %s; the "+
+			"command must be accepted, and its events must clear the field or move it to the future",
+			len(stuck), slices.Min(stuck))
+	}
+
+	s.status.Store(status)
+}
+
+const (
+	// sweepInterval is the interval between two sweeps. A sweep is one pass over the rows that are due.
+	sweepInterval = time.Second
+	// maxResendDelay is the longest pause before a command that left its stream due is sent again.
+	maxResendDelay = time.Minute
+	// maxDoublings limits the exponent of that pause, so that the computation cannot overflow.
+	maxDoublings = 10
+	// pageSize is the number of rows that are read at a time, and the maximum number of commands in flight.
+	pageSize = 500
+	// commandTimeout limits the wait for an outcome, and thus how long a stalled partition can delay the commands to
+	// other partitions.
+	commandTimeout = 10 * time.Second
+)
+
+// Run calls Sweep every second until ctx ends.
+func (s *Scheduler) Run(ctx context.Context) error {
+	defer s.status.Store(nil)
+	failing := false
+	for backoff.Sleep(ctx, sweepInterval) == nil {
+		now, err := s.Now(ctx)
+		if err == nil {
+			err = s.Sweep(ctx, now)
+		}
+
+		if err != nil && !failing && ctx.Err() == nil {
+			s.Logger.Warn("deadlines cannot be met; trying again", "deadline", s.Deadline.Name(), "error", err)
+		}
+
+		failing = err != nil
+		s.publishStatus(err)
+	}
+
+	return nil
+}
+
+// Sweep sends the commands that are due at now. It must not be called concurrently. If a command is not decided, Sweep
+// still sends the other commands and returns the first such error. A later sweep sends the command again, with the
+// same ID.
+func (s *Scheduler) Sweep(ctx context.Context, now time.Time) error {
+	body, err := codec.Marshal(s.Deadline.Command)
+	if err != nil {
+		return err
+	}
+
+	var cursor string
+	var mu sync.Mutex // guards attempts
+	attempts := map[string]attemptState{}
+	var firstErr error
+	var stuck []string
+	for {
+		page, err := s.States.Due(ctx, s.Deadline.Field, now, cursor, pageSize)
+		if err != nil {
+			return err
+		}
+
+		var sending errgroup.Group // without a context, so that an error does not stop the other commands
+		for _, row := range page.Items {
+			key := row.Tenant + "/" + row.ID
+			attempt := s.attempts[key]
+			attempt.observe(row)
+			if attempt.needsReport() {
+				attempt.reported = true
+				stuck = append(stuck, key)
+			}
+
+			if !attempt.maySend(now) {
+				mu.Lock()
+				attempts[key] = attempt
+				mu.Unlock()
+				continue
+			}
+
+			sending.Go(func() error {
+				outcome, err := s.send(ctx, row, attempt.decided, body)
+				if err != nil {
+					attempt.next = now.Add(commandTimeout)
+				} else {
+					attempt.addOutcome(&outcome, now)
+				}
+
+				mu.Lock()
+				defer mu.Unlock()
+				attempts[key] = attempt
+				return err
+			})
+		}
+
+		err = sending.Wait()
+		if firstErr == nil {
+			firstErr = err
+		}
+
+		cursor = page.Cursor
+		if cursor == "" || ctx.Err() != nil {
+			s.attempts = attempts
+			s.reportStuck(stuck)
+			return firstErr
+		}
+	}
+}
+
+// reportStuck logs the streams that stay due although their command was decided. streams may be empty.
+func (s *Scheduler) reportStuck(streams []string) {
+	if len(streams) > 0 {
+		s.Logger.Error("streams stay due after the command of their deadline; its events must clear the field or move "+
+			"it to the future, and the list must be up to date",
+			"deadline", s.Deadline.Name(), "streams", len(streams), "example", strings.TrimPrefix(streams[0], "/"))
+	}
+}
+
+// send publishes the command and waits for its outcome. The processor logs rejections, as for all commands that have
+// a cause.
+func (s *Scheduler) send(
+	ctx context.Context, row readstore.DueStream, attempt int, body []byte,
+) (wire.Outcome, error) {
+	deadline := s.Deadline
+	// The stream's latest event counts as the cause of the command, so all processes derive the same command ID.
+	latest := event.Envelope{
+		Tenant:    row.Tenant,
+		Boundary:  deadline.List.Type.Boundary,
+		Aggregate: deadline.List.Type.Name,
+		Stream:    event.StreamID(row.ID),
+		Version:   row.Version,
+	}
+	command := wire.Command{
+		ID:          CommandID(deadline.Name(), &latest, attempt),
+		Type:        codec.Name(deadline.Command),
+		CausationID: latest.ID(),
+		Deadline:    deadline.Field.Name,
+	}
+	command.SendTo(latest.Address(), deadline.List.Type.Keyed)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	outcome, err := s.Do(ctx, command, latest.Aggregate, codec.ContentTypeProtobuf, body)
+	if err != nil {
+		return outcome, fmt.Errorf("send %s to %s: %w", command.Type, latest.Address(), err)
+	}
+
+	return outcome, nil
+}
+
+// idNamespace is the UUID namespace of the commands' IDs (RFC 9562, section 5.5).
+var idNamespace = uuid.MustParse("6f1c1c1e-6a57-5d0b-9b1e-2f7a0a3f4c55")
+
+// CommandID returns the ID of an attempt at a deadline, after the latest event of its stream. The ID need not be
+// permanent, because the processor refuses the command once its events have changed the deadline.
+func CommandID(deadline string, latest *event.Envelope, attempt int) string {
+	name := fmt.Appendf(nil, "%s\x00%s\x00%d", deadline, latest.Address().Origin(latest.Version), attempt)
+	return uuid.NewSHA1(idNamespace, name).String()
+}

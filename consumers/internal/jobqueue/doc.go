@@ -1,0 +1,17 @@
+// Package jobqueue stores the jobs of subscribers and inbound topics in one table of PostgreSQL, and attempts them
+// (docs/adr/0065). Package jobs has the rules, and package postgres the migrations.
+//
+// The jobs are divided into shards: a partition of a subscriber, or a whole inbound topic. The owner of a shard adds
+// jobs in the transaction that stores its progress (shard.go). Its dispatcher repeats one step: it stores the results
+// of calls, and starts calls for the jobs that are due (dispatcher.go, exchange.go). Operators change jobs only by
+// recording operations, of which the table is a projection (sync.go).
+//
+// # Invariants
+//
+//   - Every transaction that changes jobs holds the advisory lock of their shard. An owner locks its progress first.
+//   - Only the first waiting job of an order key has is_next, and only such a job is attempted. An event does not have
+//     is_next while an earlier event of its stream is dead. A dead record holds nothing back.
+//   - A job is throttled only while its retry key is failing (keys.go). The search for due jobs need not read it then.
+//   - No call starts while the table lacks an operation whose author has got a response.
+//   - A dropped job is never deleted, so its input never gets another job.
+package jobqueue

@@ -1,0 +1,114 @@
+//go:build integration || full
+
+package lists_test
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
+)
+
+// plainStreams returns the first events of so many streams that their rows are written with COPY.
+func plainStreams(side *searchtest.Side) (events []event.Recorded) {
+	for i := range 150 {
+		events = append(events, side.Event(fmt.Sprint("plain-", i), 1, searchtest.Trial(1, "ada", "bea")))
+	}
+
+	return events
+}
+
+func TestCopiedRowsEqualUpsertedRows(t *testing.T) {
+	t.Parallel()
+	typ := searchtest.Trials(t, decider.View(func(s sample) sample {
+		if s.Flag {
+			return nil
+		}
+
+		return s
+	}))
+	options := listing.Options{Search: []string{"tags", "note", "owner"}}
+	copied := searchtest.New(t, pgtest.URL(t), typ, options)
+	upserted := searchtest.New(t, pgtest.URL(t), typ, options)
+
+	events := plainStreams(copied)
+	for id, state := range map[string]sample{
+		"empty":          {},
+		"hidden":         {Flag: true, Note: "secret", MeasuredAt: timestamppb.New(began)},
+		"odd-text":       {Note: "a\x00b \\ \t O'Brien 東京 ab abc a", Owner: "a", Tags: []string{"b", "", "a", "b"}},
+		"frequent-word":  {Note: strings.Repeat("again ", 300)},
+		"many-positions": {Tags: append(slices.Repeat([]string{"x"}, 9000), "late"), Note: "late late x"},
+	} {
+		events = append(events, copied.Event(id, 1, searchtest.Trial(1, "cleo")), copied.Event(id, 2, state))
+	}
+
+	copied.Apply(events...)
+	for few := range slices.Chunk(events, 50) {
+		upserted.Apply(few...)
+	}
+
+	rowsOf := func(side *searchtest.Side) []string {
+		rows, _ := side.Store.Pool().Query(t.Context(), `SELECT s::text FROM cqrsflow_lab_tests_v1.states s ORDER BY id`)
+		texts, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		require.NoError(t, err)
+		require.Len(t, texts, 155)
+		return texts
+	}
+	assert.Equal(t, rowsOf(upserted), rowsOf(copied))
+}
+
+func TestALargeBatchMayRepeatFirstEvents(t *testing.T) {
+	t.Parallel()
+	side := open(t)
+	events := plainStreams(side)
+	side.Apply(events[:2]...)
+	side.Apply(append(events, side.Event("plain-0", 2, searchtest.Trial(2, "cleo")))...)
+
+	for id, want := range map[event.StreamID]event.Version{"plain-0": 2, "plain-1": 1, "plain-2": 1} {
+		got, err := side.States.Get(t.Context(), id, policy.All())
+		require.NoError(t, err)
+		assert.Equal(t, want, got.Version, id)
+	}
+}
+
+func TestAFailureDuringCopyRejectsOnlyItsEvent(t *testing.T) {
+	t.Parallel()
+	typ := searchtest.Trials(t, decider.View(func(s sample) sample {
+		if s.Flag {
+			panic("no view")
+		}
+
+		return s
+	}))
+	side := searchtest.New(t, pgtest.URL(t), typ, listing.Options{})
+	_, err := side.Store.Pool().Exec(t.Context(), `ALTER TABLE cqrsflow_lab_tests_v1.states ADD CHECK (owner <> 'eve')`)
+	require.NoError(t, err)
+
+	for id, state := range map[string]sample{
+		"view-panics":    {Flag: true},
+		"time-invalid":   {MeasuredAt: &timestamppb.Timestamp{Seconds: math.MaxInt64}},
+		"check-violated": {Owner: "eve", Note: strings.Repeat("x", 1<<20)},
+	} {
+		err := apply(side, append(plainStreams(side), side.Event(id, 1, state))...)
+		rejections := runner.Rejections(err)
+		require.Len(t, rejections, 1, "%s: %v", id, err)
+		assert.EqualValues(t, id, rejections[0].Stream)
+	}
+
+	_, err = side.States.Get(t.Context(), "plain-0", policy.All())
+	require.ErrorIs(t, err, event.ErrNotFound)
+}

@@ -1,0 +1,488 @@
+// Package lists implements lists. A list is the built-in projection that any aggregate type can have without custom
+// code. It has one row for each stream, with the current state as computed by the type's decider.
+package lists
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"testing/fstest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+)
+
+// migration creates the table. Model.Migrations adds the columns of the relations.
+//
+//go:embed states.sql.tmpl
+var migration string
+
+// withoutStatistics keeps ANALYZE from copying the words of states into PostgreSQL's catalog, where they would
+// outlive an erasure. Filters and sorting use the statistics of the expression indexes, which are still collected.
+//
+// It must not be applied to an existing table, because ANALYZE would then never replace the old statistics.
+const withoutStatistics = `
+ALTER TABLE states ALTER words SET STATISTICS 0;
+`
+
+// Model is the read model of a list.
+type Model struct{ List *listing.List }
+
+var (
+	_ readmodel.Indexed  = Model{}
+	_ readmodel.Typed    = Model{}
+	_ readmodel.Queued   = Model{}
+	_ readmodel.Declared = Model{}
+)
+
+// Projection returns the projection for the list's Model.
+func Projection(list *listing.List) readmodel.Projection {
+	return readmodel.Projection{Model: Model{list}, Aggregates: []string{list.Type.Name}, Coalesces: true}
+}
+
+// Name returns the plural name of the aggregate type, such as "orders".
+func (m Model) Name() string { return m.List.Name() }
+
+// SchemaVersion implements readmodel.ReadModel.
+func (m Model) SchemaVersion() int {
+	return m.List.SchemaVersion()
+}
+
+// Migrations returns the migrations that create the table.
+func (m Model) Migrations() fs.FS {
+	var definitions, names string
+	for _, relation := range m.List.Type.Relations {
+		definitions += listing.RelationColumn(relation) + " " + columnType(relation) + " NOT NULL, "
+		names += listing.RelationColumn(relation) + ", "
+	}
+
+	text := strings.NewReplacer("{relation definitions}", definitions, "{relation columns}", names).Replace(migration)
+	if m.List.Type.Personal {
+		text += withoutStatistics
+	}
+
+	return fstest.MapFS{"00001_states.sql": {Data: []byte(text)}}
+}
+
+// Views returns the views for readers. They contain all columns except "snapshot" and "state_times", which can have
+// data that the type's view omits. With multi-tenancy, the view with the list's name contains the rows of one tenant,
+// and the view that List.AllRowsView names contains the rows of all tenants.
+func (m Model) Views() map[string]string {
+	views := map[string]string{m.Name(): "tenant_rows"}
+	views[m.List.AllRowsView()] = "rows"
+	return views
+}
+
+// Columns implements readmodel.Typed. The view has a column for each field of the list.
+func (m Model) Columns() []string { return m.List.Columns() }
+
+// Declares implements readmodel.Declared. It describes the fields that are indexed for search, and the relations.
+func (m Model) Declares() string {
+	names := []string{"search"}
+	for _, t := range m.List.SearchFields {
+		names = append(names, t.Name)
+	}
+
+	for _, relation := range m.List.Type.Relations {
+		names = append(names, m.List.DescribeRelation(relation))
+	}
+
+	return strings.Join(names, " ")
+}
+
+// Indexes returns an index for each column or field by which rows can be filtered or sorted, and the indexes for
+// relations, deadlines and full-text search.
+func (m Model) Indexes() map[string]string {
+	indexes := map[string]string{}
+	if len(m.List.SearchFields) > 0 {
+		// PostgreSQL collects new words in a pending list, and moves them into the index together, for a third of the
+		// CPU time. The list is small (in KiB), because every search reads it, and one writer waits for the move.
+		indexes["states_words_idx"] = "states USING gin (words) WITH (gin_pending_list_limit = 128)"
+	}
+
+	addIndex := func(definition string) { indexes[listing.IndexName(definition)] = definition }
+	if m.List.Type.Tenanted {
+		addIndex("states (tenant, id)")
+	}
+
+	addIndex(m.List.SortIndex("created_at"))
+	addIndex(m.List.LookupIndex("updated_at")) // rows with the same time usually come from one Kafka transaction
+	for _, relation := range m.List.Type.Relations {
+		addIndex(m.List.RelationIndex(relation))
+	}
+
+	for _, field := range m.List.Fields {
+		addIndex(m.List.FieldIndex(field))
+		if definition := m.List.ColumnIndex(field); definition != "" {
+			addIndex(definition)
+		}
+
+		if field.IgnoreCase && !field.Repeated { // a hash index, so that values of any length fit
+			addIndex("states USING hash ((" + listing.Caseless(field.UntruncatedSQL()) + "))")
+		}
+	}
+
+	for _, deadline := range m.List.Deadlines {
+		addIndex(deadline.DeadlineIndex())
+	}
+
+	return indexes
+}
+
+// streamID is the primary key of a row.
+type streamID struct {
+	id     event.StreamID
+	tenant string
+}
+
+// compare orders rows by ID and tenant.
+func (s streamID) compare(other streamID) int {
+	return cmp.Or(cmp.Compare(s.id, other.id), cmp.Compare(s.tenant, other.tenant))
+}
+
+// streamIDOf returns the primary key of the row that an event changes.
+func streamIDOf(e *event.Recorded) streamID { return streamID{e.Stream, e.Tenant} }
+
+// row is a row to which the events of a batch are applied.
+type row struct {
+	aggregates.Snapshot
+	streamID
+	stored  event.Version   // the version in the table, or 0 for a new row
+	created time.Time       // the recorded time of the stream's first event
+	last    *event.Recorded // the last event that the batch has applied to the row
+}
+
+// maxStreamsInMemory is how many streams are processed at a time. Their states may be large, and each state is in
+// memory three times: decoded, as a snapshot, and as the JSON of its view.
+const maxStreamsInMemory = 500
+
+// Apply implements readmodel.ReadModel.
+func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) error {
+	remaining, err := m.copyNewStreams(ctx, tx, b)
+	if err != nil {
+		return err
+	}
+
+	for _, events := range groupByStream(remaining, maxStreamsInMemory) {
+		var q pgx.Batch
+		if err := m.fold(ctx, &q, b, events, readmodel.Tables{DB: tx}); err != nil {
+			return err
+		}
+
+		if err := tx.SendBatch(ctx, &q).Close(); err != nil {
+			return fmt.Errorf("store %s: %w", m.Name(), err)
+		}
+	}
+
+	return nil
+}
+
+// Queue implements readmodel.Queued.
+func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *readmodel.Batch, current readmodel.Tables) error {
+	return m.fold(ctx, q, b, eventsOf(b), current)
+}
+
+func eventsOf(batch *readmodel.Batch) []*event.Recorded {
+	events := make([]*event.Recorded, len(batch.Events))
+	for i := range events {
+		events[i] = &batch.Events[i]
+	}
+
+	return events
+}
+
+// groupByStream divides events into groups of at most maxStreams streams. All events of a stream are in the same group,
+// so that each row is written once.
+func groupByStream(events []*event.Recorded, maxStreams int) (groups [][]*event.Recorded) {
+	groupOf := make(map[streamID]int, len(events))
+	for _, recorded := range events {
+		group, seen := groupOf[streamIDOf(recorded)]
+		if !seen {
+			group = len(groupOf) / maxStreams
+			groupOf[streamIDOf(recorded)] = group
+		}
+
+		if group == len(groups) {
+			groups = append(groups, make([]*event.Recorded, 0, min(len(events), 2*maxStreams)))
+		}
+
+		groups[group] = append(groups[group], recorded)
+	}
+
+	return groups
+}
+
+// fold applies the events to their rows, and queues the statement that stores the rows.
+func (m Model) fold(
+	ctx context.Context,
+	statements *pgx.Batch,
+	batch *readmodel.Batch,
+	events []*event.Recorded,
+	tables readmodel.Tables,
+) error {
+	rows, err := m.load(ctx, tables, events)
+	if err != nil {
+		return err
+	}
+
+	for _, recorded := range events {
+		if err := m.applyEvent(batch, rows[streamIDOf(recorded)], recorded); err != nil {
+			return err
+		}
+	}
+
+	return m.store(statements, rows)
+}
+
+// applyEvent applies an event to its row, unless the row already includes the event.
+func (m Model) applyEvent(batch *readmodel.Batch, target *row, recorded *event.Recorded) error {
+	isNew, err := batch.Follows(recorded, target.Version)
+	if err != nil || !isNew {
+		return err
+	}
+	if target.created.IsZero() {
+		target.created = recorded.RecordedTime
+	}
+
+	target.last = recorded
+	target.Snapshot = aggregates.Snapshot{
+		State:        m.List.Type.Update(target.State, recorded.Body),
+		Version:      recorded.Version,
+		RecordedTime: recorded.RecordedTime,
+	}
+	return nil
+}
+
+// load returns the rows as they are before the events. A stream whose first event is among the events needs no query.
+func (m Model) load(ctx context.Context, tables readmodel.Tables, events []*event.Recorded) (map[streamID]*row, error) {
+	rows := make(map[streamID]*row, min(len(events), maxStreamsInMemory))
+	var stored []streamID
+	for _, e := range events {
+		id := streamIDOf(e)
+		if rows[id] == nil {
+			rows[id] = &row{streamID: id, Snapshot: m.List.Type.EmptySnapshot()}
+			if e.Version > 1 {
+				stored = append(stored, id)
+			}
+		}
+	}
+
+	if len(stored) == 0 {
+		return rows, nil
+	}
+
+	slices.SortFunc(stored, streamID.compare)
+	where, args := m.selecting(stored)
+
+	var statements pgx.Batch
+	table := "states"
+	if tables.Schema != "" {
+		table = pgx.Identifier{tables.Schema, table}.Sanitize()
+		// PostgreSQL would keep using a plan that it created while the table was nearly empty.
+		statements.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
+	}
+
+	statements.Queue(`SELECT id, tenant, version, snapshot, created_at FROM `+table+` WHERE `+where, args...).
+		Query(func(stored pgx.Rows) error {
+			return m.scan(stored, rows)
+		})
+	if err := tables.DB.SendBatch(ctx, &statements).Close(); err != nil {
+		return nil, fmt.Errorf("load %s: %w", m.Name(), err)
+	}
+
+	return rows, nil
+}
+
+// selecting returns the condition that selects the rows of some streams, and its arguments.
+func (m Model) selecting(streams []streamID) (condition string, args []any) {
+	ids := make([]string, len(streams))
+	tenants := make([]string, len(streams))
+	for i, s := range streams {
+		ids[i] = string(s.id)
+		tenants[i] = s.tenant
+	}
+
+	if m.List.Type.Tenanted {
+		return `(id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`, []any{ids, tenants}
+	}
+
+	return `id = ANY($1)`, []any{ids}
+}
+
+// scan copies the stored states from the result of a query into rows.
+func (m Model) scan(stored pgx.Rows, rows map[streamID]*row) error {
+	var id streamID
+	var version event.Version
+	var snapshot []byte
+	var created time.Time
+	columns := []any{(*string)(&id.id), &id.tenant, &version, &snapshot, &created}
+	_, err := pgx.ForEachRow(stored, columns, func() error {
+		state, err := m.List.Type.Codec.DecodeState(snapshot)
+		if err != nil {
+			return fmt.Errorf("state of %s: %w", id.id, err)
+		}
+
+		r := rows[id]
+		r.State = state
+		r.Version = version
+		r.stored = version
+		r.created = created
+		return nil
+	})
+	return err
+}
+
+// store queues the statement that writes the changed rows.
+func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
+	changed := make([]*row, 0, len(rows))
+	for _, changedRow := range rows {
+		if changedRow.Version > changedRow.stored {
+			changed = append(changed, changedRow)
+		}
+	}
+
+	count := len(changed)
+	if count == 0 {
+		return nil
+	}
+
+	slices.SortFunc(changed, func(a, b *row) int { return a.compare(b.streamID) })
+	ids := make([]string, count)
+	versions := make([]int64, count)
+	states := make([]*string, count)
+	created := make([]time.Time, count)
+	updated := make([]time.Time, count)
+	snapshots := make([][]byte, count)
+	words := make([]string, count)
+	tenants := make([]string, count)
+	times := make([]*string, count)
+	for i, changedRow := range changed {
+		encoded, err := m.encode(changedRow)
+		if err != nil {
+			return changedRow.rejectEncoding(err)
+		}
+
+		snapshots[i] = encoded.snapshot
+		states[i] = nullableText(encoded.viewJSON)
+		words[i] = m.List.Vector(changedRow.id, encoded.view)
+		times[i] = nullableText(encoded.times)
+		ids[i] = string(changedRow.id)
+		versions[i] = int64(changedRow.Version)
+		created[i] = changedRow.created
+		updated[i] = changedRow.RecordedTime
+		tenants[i] = changedRow.tenant
+	}
+
+	args := []any{ids, versions, states, created, updated, snapshots, words, tenants, times}
+	for _, relation := range m.List.Type.Relations {
+		users, err := usersOf(relation, changed)
+		if err != nil {
+			return err
+		}
+
+		args = append(args, users)
+	}
+
+	statements.Queue(m.upsertSQL(), args...)
+	return nil
+}
+
+func nullableText(text []byte) *string {
+	if text == nil {
+		return nil
+	}
+
+	return new(string(text))
+}
+
+// upsertSQL returns the statement that writes rows. Its arguments are arrays with an element for each row: one array
+// for each standard column, followed by one for each relation (see usersOf).
+func (m Model) upsertSQL() string {
+	const standardArguments = 9
+	var columns, values, arguments, updates string
+	for i, relation := range m.List.Type.Relations {
+		column := listing.RelationColumn(relation)
+		columns += ", " + column
+		arguments += fmt.Sprintf(", $%d::text[]", standardArguments+i+1)
+		updates += ", " + column + " = excluded." + column
+		if relation.Many {
+			values += ", string_to_array(" + column + ", '" + userSeparator + "')"
+		} else {
+			values += ", " + column
+		}
+	}
+
+	return `INSERT INTO states (id, version, state, created_at, updated_at, snapshot, words, bytes, tenant,
+			state_times` + columns + `)
+		SELECT id, version, state::jsonb, created_at, updated_at, snapshot, words::tsvector,
+			coalesce(octet_length(state), 0), tenant, state_times::jsonb` + values + `
+		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::timestamptz[], $5::timestamptz[],
+			$6::bytea[], $7::text[], $8::text[], $9::text[]` + arguments + `)
+			AS u (id, version, state, created_at, updated_at, snapshot, words, tenant, state_times` + columns + `)
+		ON CONFLICT (id, tenant) DO UPDATE
+		SET version = excluded.version, state = excluded.state, updated_at = excluded.updated_at,
+			snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes,
+			state_times = excluded.state_times` + updates + `
+		WHERE states.version < excluded.version`
+}
+
+// encodedState contains the values of the columns that are derived from a stream's state.
+type encodedState struct {
+	snapshot []byte // the complete state, from which the next batch continues
+	// view and viewJSON are nil if the state has no view.
+	view     proto.Message
+	viewJSON []byte
+	times    []byte // JSON of listing.TimesOf, or nil if the view is the state itself
+}
+
+// rejectEncoding rejects the row's last event after an error of encode, such as for a time after the year 9999.
+func (r *row) rejectEncoding(err error) error {
+	return readmodel.Reject(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
+}
+
+// encode returns the columns that are derived from a row's state.
+func (m Model) encode(changed *row) (encodedState, error) {
+	aggregate := m.List.Type
+	snapshot, err := aggregate.Codec.EncodeState(nil, changed.State)
+	if err != nil {
+		return encodedState{}, err
+	}
+
+	encoded := encodedState{snapshot: snapshot}
+	if aggregate.Funcs.View != nil {
+		times, err := aggregate.Codec.JSON(listing.TimesOf(changed.State.(proto.Message)))
+		if err != nil {
+			return encodedState{}, err
+		}
+
+		encoded.times = times
+	}
+
+	view := aggregate.View(changed.State)
+	if view == nil {
+		return encoded, nil
+	}
+
+	viewJSON, err := aggregate.Codec.JSON(view)
+	if err != nil {
+		return encodedState{}, err
+	}
+
+	encoded.view = view.(proto.Message) // listing.New checks this type
+	encoded.viewJSON = projection.CleanJSON(viewJSON)
+	return encoded, nil
+}
+
+// Parallel implements readmodel.Parallel. Partitions are independent, because each row belongs to one stream.
+func (Model) Parallel() bool { return true }

@@ -1,0 +1,163 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// boundedSink is a sink that applies each partition up to an end offset, and ignores later records. Verify uses it to
+// fill a temporary version exactly as far as the active version.
+type boundedSink struct {
+	runner.JointSink
+	// progress, if not nil, is called with the number of offsets that have been applied, and their total.
+	progress func(done, total int64)
+	// reached is called once, when all partitions have reached their end offsets.
+	reached func()
+
+	mu struct {
+		sync.Mutex
+		// ends contains the end offset of each partition. unfinished contains only the partitions that have not reached
+		// their end offsets yet.
+		ends, unfinished map[partitionKey]int64
+		// done and total are the arguments for progress.
+		done, total int64
+	}
+}
+
+// partitionKey identifies a partition.
+type partitionKey struct {
+	aggregate string
+	source    readmodel.Source
+	number    int32
+}
+
+// newBoundedSink returns a sink that calls reached when all partitions have reached their checkpoints. It returns nil
+// if there is nothing to apply.
+func newBoundedSink(
+	inner runner.JointSink,
+	checkpoints []rebuild.Checkpoint,
+	progress func(done, total int64),
+	reached func(),
+) *boundedSink {
+	bounded := &boundedSink{JointSink: inner, progress: progress, reached: reached}
+	bounded.mu.ends = map[partitionKey]int64{}
+	bounded.mu.unfinished = map[partitionKey]int64{}
+	for _, checkpoint := range checkpoints {
+		if checkpoint.Next > 0 {
+			key := partitionKey{checkpoint.Aggregate, checkpoint.Source, checkpoint.Partition}
+			bounded.mu.ends[key] = checkpoint.Next
+			bounded.mu.unfinished[key] = checkpoint.Next
+			bounded.mu.total += checkpoint.Next
+		}
+	}
+
+	if len(bounded.mu.unfinished) == 0 {
+		return nil
+	}
+
+	return bounded
+}
+
+// Open implements runner.Sink.
+func (bs *boundedSink) Open(ctx context.Context, p readmodel.Partition) (runner.Session, error) {
+	session, err := bs.JointSink.Open(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+
+	partition := partitionKey{p.Aggregate, p.Source, p.Number}
+	bs.mu.Lock()
+	end := bs.mu.ends[partition]
+	bs.mu.Unlock()
+	if c, _ := session.Checkpoint(); end > 0 && c.Next >= end {
+		// The last batch was committed, but the response was lost, so the partition was not counted as finished.
+		const isFinished = true
+		bs.advance(partition, 0, isFinished)
+	}
+
+	return &boundedSession{Session: session, sink: bs, key: partition, end: end}, nil
+}
+
+// boundedSession is the session of a boundedSink for one partition. end is the offset at which it stops applying.
+type boundedSession struct {
+	runner.Session
+	sink *boundedSink
+	key  partitionKey
+	end  int64
+}
+
+// Apply implements runner.Session.
+func (s *boundedSession) Apply(ctx context.Context, b *readmodel.Batch) error {
+	return s.sink.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
+}
+
+// ApplyAll implements runner.JointSink. It applies only the records before each partition's end offset.
+func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
+	var parts []runner.Step
+	var sessions []*boundedSession
+	for _, step := range steps {
+		// A batch after the end is ignored. Holding it would use memory that slower partitions need.
+		session := step.Session.(*boundedSession)
+		if step.Batch.From.Next < session.end {
+			parts = append(parts, runner.Step{Session: session.Session, Batch: truncateBatch(*step.Batch, session.end)})
+			sessions = append(sessions, session)
+		}
+	}
+
+	if len(parts) == 0 {
+		return nil
+	}
+
+	if err := bs.JointSink.ApplyAll(ctx, parts); err != nil {
+		return err
+	}
+
+	for i, session := range sessions {
+		b := parts[i].Batch
+		bs.advance(session.key, b.To.Next-b.From.Next, b.To.Next == session.end)
+	}
+
+	return nil
+}
+
+// truncateBatch returns the part of a batch before an offset.
+func truncateBatch(batch readmodel.Batch, end int64) *readmodel.Batch {
+	batch.To.Next = min(batch.To.Next, end)
+	if i := slices.IndexFunc(batch.Events, func(e event.Recorded) bool { return e.Offset >= end }); i >= 0 {
+		batch.Events = batch.Events[:i]
+	}
+
+	if i := slices.IndexFunc(batch.Outcomes, func(o wire.Outcome) bool { return o.Offset >= end }); i >= 0 {
+		batch.Outcomes = batch.Outcomes[:i]
+	}
+
+	batch.AddDeadLetters = slices.DeleteFunc(slices.Clone(batch.AddDeadLetters),
+		func(letter readmodel.DeadLetter) bool {
+			return letter.Offset >= end
+		})
+	return &batch
+}
+
+// advance adds offsetCount to the progress. isFinished reports whether the partition has reached its end offset.
+func (bs *boundedSink) advance(key partitionKey, offsetCount int64, isFinished bool) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	bs.mu.done += offsetCount
+	if bs.progress != nil {
+		bs.progress(bs.mu.done, bs.mu.total)
+	}
+
+	if _, wasUnfinished := bs.mu.unfinished[key]; wasUnfinished && isFinished {
+		delete(bs.mu.unfinished, key)
+		if len(bs.mu.unfinished) == 0 {
+			bs.reached()
+		}
+	}
+}

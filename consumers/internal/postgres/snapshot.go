@@ -1,0 +1,70 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+)
+
+// Snapshot is an unchanging view of the active version of a read model, on a connection of its own.
+type Snapshot struct {
+	Tx      pgx.Tx
+	Version int
+	// Ends contains the version's checkpoints in the events topics.
+	Ends []rebuild.Checkpoint
+
+	conn *pgx.Conn
+}
+
+// Close ends the snapshot, even if ctx has ended.
+func (s *Snapshot) Close(ctx context.Context) { _ = s.conn.Close(context.WithoutCancel(ctx)) }
+
+// OpenSnapshot takes a snapshot for a verification. It has no time limit, and must be closed.
+func (s *Store) OpenSnapshot(ctx context.Context, model readmodel.ReadModel) (_ *Snapshot, err error) {
+	snapshot := &Snapshot{}
+	if snapshot.conn, err = pgschema.Connect(ctx, s.cfg); err != nil {
+		return nil, pgschema.Unreachable(s.cfg, err)
+	}
+	defer func() {
+		if err != nil {
+			snapshot.Close(ctx)
+		}
+	}()
+
+	snapshot.Tx, err = snapshot.conn.BeginTx(ctx, pgx.TxOptions{
+		BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; " +
+			"SET LOCAL idle_in_transaction_session_timeout = 0; SET LOCAL statement_timeout = 0",
+	})
+	if err != nil {
+		return nil, s.wrapError("verify "+model.Name(), err)
+	}
+
+	versions, err := s.versionsOf(ctx, snapshot.Tx, model)
+	if err != nil {
+		return nil, s.wrapError("list the versions of "+model.Name(), err)
+	}
+
+	active, _ := rebuild.Of(versions, operator.VersionActive)
+	if active.SchemaVersion != model.SchemaVersion() {
+		return nil, fmt.Errorf(
+			"%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it",
+			event.ErrInvalid, active.Number, model.Name())
+	}
+
+	ends, err := s.checkpointsOf(ctx, snapshot.Tx, model.Name(), active.Number)
+	if err != nil {
+		return nil, s.wrapError("read the checkpoints of "+model.Name(), err)
+	}
+
+	snapshot.Version = active.Number
+	snapshot.Ends = slices.DeleteFunc(ends, func(c rebuild.Checkpoint) bool { return c.Source != readmodel.Events })
+	return snapshot, nil
+}

@@ -1,0 +1,243 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+)
+
+// errBehind rolls back the transaction of a switch if the new version cannot become active yet.
+var errBehind = errors.New("not caught up")
+
+// Switch implements rebuild.Store. The old version's writers wait during the comparison, for at most
+// rebuild.SwitchTimeout. Readers wait while the views are replaced.
+func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (switched bool, err error) {
+	isNear, isActive, err := v.isNearlyCaughtUp(ctx, version, ends)
+	if err != nil || isActive || !isNear {
+		return isActive, err
+	}
+
+	if err := v.checkDeadLetters(ctx); err != nil { // This check blocks no writers. The second one is exact.
+		return false, err
+	}
+
+	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+		// Use a short timeout for the lock. If the lock is taken, another process is probably switching, and blocks the
+		// old version's writers. Waiting for that process would block the writers a second time, without a break.
+		versions, err := v.store.lock(ctx, tx, v.model, viewTimeout)
+		if err != nil {
+			return err
+		}
+
+		building, ok := rebuild.Of(versions, operator.VersionBuilding)
+		old, _ := rebuild.Of(versions, operator.VersionActive)
+		if !ok || building.Number != version {
+			switched = old.Number == version // true if another process has switched already
+			return errBehind
+		}
+
+		if err := setLockTimeout(ctx, tx, rebuild.SwitchTimeout); err != nil {
+			return err
+		}
+
+		if _, err := tx.Exec(ctx, blockWriters, v.store.Of(v.model.Name()), old.Number); err != nil {
+			return err
+		}
+
+		checkpoints, err := v.store.checkpointsOf(ctx, tx, v.model.Name(), old.Number)
+		if err != nil {
+			return err
+		}
+
+		caughtUp, err := rebuild.Await(ctx, ends, checkpoints, func(ctx context.Context) ([]rebuild.Checkpoint, error) {
+			return v.Checkpoints(ctx, version)
+		})
+		if err != nil {
+			return err
+		}
+		if !caughtUp {
+			return errBehind
+		}
+
+		if err := v.checkDeadLetters(ctx); err != nil {
+			return err
+		}
+
+		if m, ok := v.model.(readmodel.Retained); ok {
+			if err := v.inherit(ctx, tx, m, old.Number, version); err != nil {
+				return err
+			}
+		}
+
+		return v.activate(ctx, tx, old.Number, version)
+	})
+	switch {
+	case errors.Is(err, errBehind), isLockTimeout(err):
+		return switched, nil
+	case err != nil:
+		return false, v.wrapError(fmt.Sprintf("switch readers to version %d", version), err)
+	}
+
+	v.store.notify.signal() // so that waiting readers check the new version's checkpoints
+	return true, nil
+}
+
+// isNearlyCaughtUp reports whether the version is so close to the active version that the switch can block the active
+// version's writers. It also reports whether the version is already active.
+func (v *Versions) isNearlyCaughtUp(
+	ctx context.Context,
+	version int,
+	ends rebuild.Ends,
+) (near, active bool, err error) {
+	versions, err := v.Versions(ctx)
+	if err != nil {
+		return false, false, err
+	}
+
+	old, _ := rebuild.Of(versions, operator.VersionActive)
+	if old.Number == version {
+		return false, true, nil
+	}
+
+	logEnds, err := ends(ctx)
+	if err != nil {
+		return false, false, err
+	}
+
+	oldCheckpoints, err := v.Checkpoints(ctx, old.Number)
+	if err != nil {
+		return false, false, err
+	}
+
+	newCheckpoints, err := v.Checkpoints(ctx, version)
+	if err != nil {
+		return false, false, err
+	}
+
+	return rebuild.CaughtUp(logEnds, oldCheckpoints, newCheckpoints, rebuild.MaxSwitchLag), false, nil
+}
+
+// inherit lets the model copy the rows of its retained tables from the old version to the new version.
+func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, model readmodel.Retained, oldVersion, newVersion int) error {
+	if _, err := tx.Exec(ctx, setSearchPath, v.store.Version(model.Name(), newVersion)); err != nil {
+		return err
+	}
+
+	return model.Inherit(ctx, tx, v.store.Version(model.Name(), oldVersion))
+}
+
+// activate retires the old version, makes the new version active, and points the views to it.
+func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersion int) error {
+	statements := []struct {
+		sql  string
+		args []any
+	}{
+		{
+			`UPDATE {meta}.versions SET state = 'retired' WHERE consumer = $1 AND version = $2`,
+			[]any{v.model.Name(), oldVersion},
+		},
+		{
+			`UPDATE {meta}.versions SET state = 'active', switched_at = now() WHERE consumer = $1 AND version = $2`,
+			[]any{v.model.Name(), newVersion},
+		},
+		{
+			`UPDATE {meta}.consumers SET active_version = $2, filled_version = $2 WHERE consumer = $1`,
+			[]any{v.model.Name(), newVersion},
+		},
+	}
+	for _, statement := range statements {
+		if _, err := tx.Exec(ctx, v.store.SQL(statement.sql), statement.args...); err != nil {
+			return err
+		}
+	}
+
+	if err := v.renewMirrors(ctx, tx, newVersion); err != nil {
+		return err
+	}
+
+	return v.store.createViewsWithRetry(ctx, tx, v.model, newVersion)
+}
+
+// A switch waits up to viewAttempts times, each for viewTimeout, for queries that have locked a view. A query that uses
+// two views could deadlock with the switch. PostgreSQL would detect the deadlock after a second and abort either
+// transaction. With these short timeouts, the switch gives up first.
+const (
+	viewAttempts = 20
+	viewTimeout  = 100 * time.Millisecond
+)
+
+// createViewsWithRetry calls createViews, and tries again if a query holds the lock on a view for too long.
+func (s catalog) createViewsWithRetry(ctx context.Context, tx pgx.Tx, m readmodel.ReadModel, version int) error {
+	if err := setLockTimeout(ctx, tx, viewTimeout); err != nil {
+		return err
+	}
+
+	for attempt := 1; ; attempt++ {
+		// The nested transaction is a savepoint, so a lock timeout does not abort the outer transaction.
+		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return s.createViews(ctx, tx, m, version) })
+		if !isLockTimeout(err) || attempt == viewAttempts {
+			return err
+		}
+
+		if err := backoff.Sleep(ctx, viewTimeout/4); err != nil {
+			return err
+		}
+	}
+}
+
+// createViews creates the model's views, or replaces the views of another version. It uses one transaction, so readers
+// never see a mix of two versions.
+func (s catalog) createViews(ctx context.Context, tx pgx.Tx, model readmodel.ReadModel, version int) error {
+	schema := quote(s.Version(model.Name(), version))
+	columns := strings.Join(append([]string{"*"}, computedColumns(model)...), ", ")
+	for _, view := range viewNames(model) {
+		name := pgx.Identifier{s.Views(), view}.Sanitize()
+		var hasOtherOwner bool
+		err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL
+			AND NOT starts_with(coalesce(obj_description(to_regclass($1), 'pg_class'), ''), $2)`,
+			name, s.Mark()).Scan(&hasOtherOwner)
+		if err != nil {
+			return fmt.Errorf("view %s: %w", view, err)
+		}
+		if hasOtherOwner {
+			return s.NameConflict("the table or view " + s.Views() + "." + view)
+		}
+
+		query := fmt.Sprintf("SELECT %s FROM %s.%s", columns, schema, quote(model.Views()[view]))
+		err = replaceView(ctx, tx, name, query)
+		if pgerror.Code(err) == codeUndefinedTable {
+			err = fmt.Errorf("%w; readers see the table or view of that name, so add one in a new migration", err)
+		}
+		if err != nil {
+			return fmt.Errorf("view %s: %w", view, err)
+		}
+
+		if _, err := tx.Exec(ctx, s.Comment("VIEW "+name, model.Name())); err != nil {
+			return fmt.Errorf("view %s: %w", view, err)
+		}
+	}
+
+	return nil
+}
+
+// computedColumns returns the columns that the views contain in addition to those of the tables.
+func computedColumns(m readmodel.ReadModel) []string {
+	if t, ok := m.(readmodel.Typed); ok {
+		return t.Columns()
+	}
+
+	return nil
+}
+
+// isLockTimeout reports whether a statement has given up waiting for a lock.
+func isLockTimeout(err error) bool { return pgerror.Code(err) == codeLockNotAvailable }

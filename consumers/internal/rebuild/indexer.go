@@ -1,0 +1,69 @@
+package rebuild
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+)
+
+// indexer creates the indexes of a version when all of its partitions have caught up, including those of other
+// processes. A row costs several times as much once the indexes exist.
+//
+// It has its own goroutine, because creating an index can take hours, and the driver must go on following the versions.
+type indexer struct {
+	driver  *Driver
+	version int
+	running *versionRunner
+	targets fixedEnds
+}
+
+// run returns when the indexes exist, or when ctx ends.
+func (x *indexer) run(ctx context.Context) {
+	x.targets = fixedEnds{}
+	for backoff.Sleep(ctx, x.driver.cfg.PollInterval) == nil {
+		isIndexed, err := x.indexIfCaughtUp(ctx)
+		if err != nil {
+			x.running.indexError.Store(&err)
+			continue
+		}
+
+		x.running.indexError.Store(nil)
+		if isIndexed {
+			x.running.isIndexed.Store(true)
+			x.driver.Wake()
+			return
+		}
+	}
+}
+
+func (x *indexer) indexIfCaughtUp(ctx context.Context) (isIndexed bool, err error) {
+	if ready, _ := x.running.Ready(); !ready {
+		return false, nil
+	}
+
+	targets, err := x.driver.targets(ctx, x.targets)
+	if err != nil {
+		return false, err
+	}
+
+	if isReached, err := x.driver.hasReached(ctx, x.version, targets, x.maxLag()); err != nil || !isReached {
+		return false, err
+	}
+
+	if err := x.driver.cfg.Store.Index(ctx, x.version); err != nil {
+		return false, err
+	}
+
+	return true, nil
+}
+
+// maxLag returns how far a stored checkpoint can stay behind its runner. Only a version that is being built has exact
+// checkpoints.
+func (x *indexer) maxLag() int64 {
+	if x.driver.activeRunner() == x.running {
+		return runner.MaxUnstoredOffsets
+	}
+
+	return 0
+}

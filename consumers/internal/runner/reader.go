@@ -1,0 +1,187 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// verdict determines what a batch does with a record.
+type verdict int
+
+const (
+	// verdictApply means that the record goes to the sink.
+	verdictApply verdict = iota
+	// verdictSkip means that the record only moves the checkpoint, because it is not wanted.
+	verdictSkip
+	// verdictForeign means that cqrsflow did not write the record.
+	verdictForeign
+	// verdictDeadLetter means that the record cannot be decoded, or that its stream has dead letters.
+	verdictDeadLetter
+	// verdictHalt means that the partition must stop, because the event's type is not registered, or because the
+	// program cannot decrypt the event.
+	verdictHalt
+)
+
+// reader turns the records of one partition into events or outcomes. It is not safe for concurrent use.
+type reader struct {
+	partition readmodel.Partition
+	aggregate *aggregates.Type
+	// raw is Config.Raw.
+	raw bool
+	// canDecrypt is true if the runner has a cipher. clearBodies contains the decrypted bodies of the next batch's
+	// events, by offset (see lane.decrypt).
+	canDecrypt  bool
+	clearBodies map[int64]clearBody
+	// wants contains the event types to apply. If it is nil, all types are applied.
+	wants map[string]bool
+	// filter is Config.Filter, and may be nil.
+	filter func(*event.Envelope) bool
+	// wantsOutcome is Config.WantsOutcome, and may be nil.
+	wantsOutcome func(*wire.Outcome) bool
+	// registered contains the event types that the aggregate type can decode.
+	registered map[string]bool
+	// names caches strings that occur in many records, to save allocations.
+	names record.Names
+}
+
+func newReader(cfg *Config, p readmodel.Partition) *reader {
+	aggregate := cfg.Aggregates[p.Aggregate]
+	r := &reader{
+		partition: p, aggregate: aggregate, raw: cfg.Raw, filter: cfg.Filter,
+		wantsOutcome: cfg.WantsOutcome, registered: map[string]bool{},
+	}
+	r.canDecrypt = cfg.Cipher != nil
+	for _, typ := range aggregate.Events {
+		r.registered[typ] = true
+	}
+
+	if wants := cfg.Wants[p.Aggregate]; len(wants) > 0 {
+		r.wants = map[string]bool{}
+		for _, typ := range wants {
+			r.wants[typ] = true
+		}
+	}
+
+	return r
+}
+
+// parseEnvelope parses a record's headers into envelope, and returns the verdict for the event.
+func (r *reader) parseEnvelope(rec *kgo.Record, envelope *event.Envelope) (verdict, error) {
+	if err := record.ParseEvent(rec, r.partition.Aggregate, &r.names, envelope); err != nil {
+		return verdictForeign, err
+	}
+
+	typeVerdict := r.verdictForType(envelope.Type)
+	if !r.raw && r.aggregate.Member(envelope.Aggregate) == nil { // a later release has added a type to the boundary
+		typeVerdict = verdictHalt
+	}
+
+	// A filter that accompanies a list of types was derived from the types that this release knows.
+	mayFilter := r.filter != nil && (typeVerdict != verdictHalt || r.wants == nil)
+	switch {
+	case typeVerdict == verdictSkip, mayFilter && !r.filter(envelope):
+		return verdictSkip, nil
+	case typeVerdict == verdictHalt:
+		return verdictHalt, fmt.Errorf("%w: event %s of %s at offset %d has type %s, which is not registered; "+
+			"the consumer waits for a release that registers the type, because that release may handle the event",
+			event.ErrUnknownType, envelope.ID(), envelope.Aggregate, envelope.Offset, envelope.Type)
+	case r.lacksCipherFor(envelope.Data):
+		return verdictHalt, fmt.Errorf("event %s of %s at offset %d: %w",
+			envelope.ID(), r.partition.Aggregate, envelope.Offset, personal.ErrNoCipher)
+	}
+
+	return verdictApply, nil
+}
+
+// peek returns the time by which a record is merged, and its verdict without regard to the filter. The time is zero if
+// the record is not an event.
+func (r *reader) peek(rec *kgo.Record) (time.Time, verdict) {
+	typ, recorded, ok := record.PeekEvent(rec, &r.names)
+	if !ok || r.partition.Source != readmodel.Events {
+		return time.Time{}, verdictSkip
+	}
+
+	typeVerdict := r.verdictForType(typ)
+	if typeVerdict == verdictApply && r.lacksCipherFor(rec.Value) {
+		typeVerdict = verdictHalt
+	}
+
+	return mergeTime(recorded, rec), typeVerdict
+}
+
+// wantsRecord reports whether a record is an event that would not be skipped, without regard to the filter.
+func (r *reader) wantsRecord(rec *kgo.Record) bool {
+	_, verdict := r.peek(rec)
+	return verdict != verdictSkip
+}
+
+// lacksCipherFor reports whether the body of an event has to be decrypted, but the program cannot do that.
+func (r *reader) lacksCipherFor(body []byte) bool {
+	return !r.raw && !r.canDecrypt && personal.IsEncrypted(body)
+}
+
+// verdictForType returns the verdict for an event type. An unknown type is never skipped: the release that has written
+// the event may handle it, for example as the successor of a wanted type.
+func (r *reader) verdictForType(typ string) verdict {
+	switch {
+	case !r.raw && !r.registered[typ]:
+		return verdictHalt
+	case r.wants != nil && !r.wants[typ]:
+		return verdictSkip
+	}
+
+	return verdictApply
+}
+
+// decodeBody decodes the event's body, unless the projection is raw.
+func (r *reader) decodeBody(e *event.Recorded) error {
+	if r.raw {
+		return nil
+	}
+
+	if body, decrypted := r.clearBodies[e.Offset]; decrypted {
+		e.Data = body.data
+		e.Erased = body.erased
+	}
+
+	body, err := r.aggregate.DecodeEvent(&e.Envelope)
+	if err != nil {
+		return err
+	}
+
+	e.Body = body
+	return nil
+}
+
+// parseOutcome parses the record of an outcome, and returns the verdict for it.
+func (r *reader) parseOutcome(rec *kgo.Record) (wire.Outcome, verdict, error) {
+	outcome, err := record.ParseOutcome(rec, r.partition.Aggregate, &r.names)
+	switch {
+	case err == nil && !r.selects(outcome):
+		return outcome, verdictSkip, nil
+	case err == nil:
+		return outcome, verdictApply, nil
+	case errors.Is(err, wire.ErrForeign):
+		return outcome, verdictForeign, err
+	}
+
+	return outcome, verdictDeadLetter, err
+}
+
+func (r *reader) selects(outcome wire.Outcome) bool {
+	if r.wantsOutcome == nil {
+		return readmodel.IsEventless(&outcome)
+	}
+
+	return r.wantsOutcome(new(outcome)) // a copy, so that the default needs no allocation
+}

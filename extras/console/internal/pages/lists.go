@@ -1,0 +1,228 @@
+package pages
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+)
+
+// listData is the data of a list's page.
+type listData struct {
+	Title     string
+	Aggregate *aggregate
+	Problem   *problem // set if the value of a filter is invalid
+	table
+	Values url.Values // the values of the filters
+	Next   string     // the URL of the next page, or empty
+	listResponse
+}
+
+// listResponse is the API's response. Only the first page contains a total and facets.
+type listResponse struct {
+	Items            []map[string]json.RawMessage
+	Total            *int64
+	More             bool
+	Bounded, Filling bool
+	Facets           map[string][]api.Facet
+	Cursor           string
+}
+
+// money is an amount as the API writes it.
+type money struct{ Amount, Currency string }
+
+func (m money) String() string { return groupDigits(m.Amount) + " " + m.Currency }
+
+// table is an HTML table: the names of its columns, and its rows.
+type table struct {
+	Columns []string
+	Rows    []tableRow
+}
+
+// tableRow is a row of a table. ID is the ID of the row's stream, or empty if the row is not a stream.
+type tableRow struct {
+	ID    string
+	Cells []cell
+}
+
+// Number reports whether the column with index i contains a number.
+func (t *table) Number(i int) bool {
+	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return r.Cells[i].Number })
+}
+
+// cell is a value in a table.
+type cell struct {
+	Text string
+	// At is set if the value is a time.
+	At time.Time
+	// Number is set for numbers and amounts of money, which are aligned to the right.
+	Number bool
+	// Status is true for the value of a field named "status".
+	Status bool
+}
+
+// maxColumns is how many fields of a state fit side by side.
+const maxColumns = 6
+
+// With returns the address of the list with another value for one of its filters. An empty value removes the filter.
+func (d *listData) With(name, value string) string {
+	q := maps.Clone(d.Values)
+	q.Set(name, value)
+	if value == "" || d.Values.Get(name) == value { // the same value again removes it, too
+		q.Del(name)
+	}
+
+	return strings.TrimSuffix(Root+"/lists/"+url.PathEscape(d.Aggregate.Name)+"?"+q.Encode(), "?")
+}
+
+// Controls returns the value of each control of a filter. If the filter accepts several values, the last control is
+// empty so that the user can add a value.
+func (d *listData) Controls(f filter) []string {
+	// The two schemas are the same only if the filter accepts a single value.
+	if values := d.Values[f.Name]; len(values) > 0 && f.valueSchema() == f.Schema {
+		return values
+	}
+
+	return append(slices.Clip(d.Values[f.Name]), "")
+}
+
+// Narrowed reports whether the list has a filter or a sort order other than the full-text search.
+func (d *listData) Narrowed() bool {
+	return len(d.Values) > 1 || (len(d.Values) == 1 && !d.Values.Has("q"))
+}
+
+func newList(a *aggregate) *listData {
+	return &listData{Title: capitalize(a.Plural), Aggregate: a, Values: url.Values{}}
+}
+
+// capitalize converts the first letter of a name to upper case.
+func capitalize(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
+
+// buildRows converts the items of the response to table rows.
+func (d *listData) buildRows() {
+	d.chooseColumns()
+	for _, item := range d.Items {
+		row := tableRow{ID: cellOf("id", item["id"]).Text}
+		for _, name := range d.Columns {
+			row.Cells = append(row.Cells, cellOf(name, item[name]))
+		}
+
+		d.Rows = append(d.Rows, row)
+	}
+}
+
+// list shows the streams of an aggregate. The filters come from the OpenAPI document.
+func (c *call) list() error {
+	known, err := c.loadCatalog()
+	if err != nil {
+		return err
+	}
+
+	agg := known.findAggregate(c.r.PathValue("aggregate"))
+	if agg == nil || !agg.HasList {
+		return notFound("This list does not exist.")
+	}
+
+	data := newList(agg)
+	for _, f := range agg.Filters {
+		for _, v := range c.r.URL.Query()[f.Name] {
+			v = strings.TrimSpace(v)
+			if v != "" {
+				data.Values.Add(f.Name, v)
+			}
+		}
+	}
+
+	query := maps.Clone(data.Values)
+	query.Set("limit", "50")
+	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
+		query.Set("cursor", cursor)
+	} else if len(agg.Facets) > 0 {
+		query.Set("facets", strings.Join(agg.Facets, ","))
+	}
+
+	err = c.get("/v1/"+agg.Plural+"?"+query.Encode(), &data.listResponse)
+	result := page{Title: data.Title, Active: agg.Plural, Data: data}
+	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
+		result.Status, err = data.Problem.Status, nil
+	}
+	if err != nil {
+		return err
+	}
+
+	data.buildRows()
+	if data.Cursor != "" {
+		data.Next = data.With("cursor", data.Cursor)
+	}
+
+	return c.render("list", result)
+}
+
+// chooseColumns selects the fields to show: filterable fields first, then other scalar fields, then updatedAt.
+func (d *listData) chooseColumns() {
+	scalar := map[string]bool{}
+	for _, item := range d.Items {
+		for name, value := range item {
+			_, isMoney := amountOf(value)
+			isPrimitive := len(value) > 0 && value[0] != '{' && value[0] != '['
+			scalar[name] = isMoney || isPrimitive
+		}
+	}
+
+	for _, name := range []string{"id", "version", "createdAt", "updatedAt"} {
+		delete(scalar, name)
+	}
+
+	add := func(name string) {
+		if scalar[name] {
+			d.Columns = append(d.Columns, name)
+			delete(scalar, name)
+		}
+	}
+	for _, f := range d.Aggregate.Filters {
+		add(f.Name)
+		if stem, ok := strings.CutSuffix(f.Name, "From"); ok { // placedFrom filters by placedAt
+			add(stem + "At")
+		}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(scalar)) {
+		add(name)
+	}
+
+	d.Columns = append(d.Columns[:min(len(d.Columns), maxColumns)], "updatedAt")
+}
+
+// amountOf returns a value as money, if it is an amount with a currency.
+func amountOf(value json.RawMessage) (m money, ok bool) {
+	if len(value) == 0 || value[0] != '{' || json.Unmarshal(value, &m) != nil {
+		return m, false
+	}
+
+	return m, m.Amount != "" && m.Currency != ""
+}
+
+// cellOf formats the value of a field.
+func cellOf(name string, value json.RawMessage) cell {
+	if m, ok := amountOf(value); ok {
+		return cell{Text: m.String(), Number: true}
+	}
+
+	var text string
+	switch {
+	case len(value) == 0 || string(value) == "null":
+		return cell{}
+	case json.Unmarshal(value, &text) == nil:
+		return cell{Text: text, At: timeOf(text), Status: name == "status" && text != ""}
+	case value[0] == '-' || (value[0] >= '0' && value[0] <= '9'): // a JSON number
+		return cell{Text: groupDigits(plainNumber(string(value))), Number: true}
+	}
+
+	return cell{Text: string(value)}
+}

@@ -1,0 +1,28 @@
+package personaldata
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// vault implements program.Vault.
+type vault struct {
+	*keystore.Store
+	names pgschema.Names
+}
+
+func (v vault) LostErasures(ctx context.Context) (personal.Erasures, error) {
+	return v.Store.LostErasures(ctx, v.names)
+}
+
+func (v vault) FindErasures(ctx context.Context, keys []personal.Key) (personal.Erasures, error) {
+	return v.Store.FindErasures(ctx, v.names, keys)
+}
+
+func (vault) EraseSubject(ctx context.Context, services *program.Services, subject string) error {
+	return service{services}.eraseAccount(ctx, subject)
+}

@@ -1,0 +1,163 @@
+// Package gateway adds the "gateway" role, an API gateway that is the only public entry point. It authenticates
+// callers, applies rate limits, routes requests to cqrsflow's roles and to other backends, aggregates responses, and
+// returns errors as RFC 9457 problems. https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/gateway.md describes
+// the file that configures the routes.
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
+	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+)
+
+// Config configures the gateway. If a field is not set, its value comes from its environment variable or from the
+// configuration file. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md.
+type Config struct {
+	// Routes is the path of a YAML file with routes that override the built-in routes.
+	Routes string `key:"gateway.routes" format:"path" help:"YAML file of routes, which override the built-in routes."`
+	// API is the base URL of the "api" role, if that role runs in another process.
+	API string `key:"gateway.api" format:"http" help:"Base URL of the role api, such as http://api:8080, if that role runs in another process."`
+	// Identity is the base URL of the "identity" role, if that role runs in another process.
+	Identity string `key:"gateway.identity" format:"http" help:"Base URL of the role identity, if that role runs in another process."`
+}
+
+// Part adds the gateway, with the default configuration.
+func Part() cqrsflow.Part { return Config{}.Part() }
+
+// Part is like the function [Part], but uses this configuration.
+func (c Config) Part() cqrsflow.Part {
+	return program.FeaturePart(program.Feature{
+		Name: role,
+		Role: config.Role{Name: role, Public: true},
+		Open: open,
+		Settings: config.Section{
+			Title:  "Gateway",
+			Struct: c,
+			About: "The role 'gateway' (gateway.Part), the only public entry point: docs/guides/gateway.md. " +
+				"'cqrsflow dev' runs it in front of the roles in its own process.",
+		},
+	})
+}
+
+const role = "gateway"
+
+func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
+	if !env.Has(role) {
+		return program.Extension{}, nil
+	}
+
+	return program.Extension{Front: front}, nil
+}
+
+// front returns the gateway, which stands in front of the other roles, in this process and in others.
+func front(services *program.Services, local map[string]http.Handler) (http.Handler, error) {
+	c := config.Of[Config](services.Settings)
+	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "cqrsflow_gateway_request_seconds",
+		Help:    "Duration of requests at the gateway, by route, method and status.",
+		Buckets: metrics.DurationBuckets,
+	}, []string{"route", "method", "status"})
+	proxyConfig := proxy.Config{
+		Table:         routes(services.Program).WithBodies(int64(services.Settings.Roles.MaxBody)),
+		Backends:      backends(local, c, services.Keys),
+		Origins:       services.Settings.Roles.Origins,
+		Proxies:       services.Proxies(),
+		Authenticator: services.Authenticator,
+		Limiter:       limit.New(nil),
+		Streams:       services.Streams,
+		Tracer:        services.Tracer,
+		Logger:        services.Log,
+		OnResponse: func(a proxy.Response) {
+			requests.WithLabelValues(a.Route, a.Method, strconv.Itoa(a.Status)).Observe(a.Took.Seconds())
+		},
+	}
+	if c.Routes != "" {
+		t, err := proxy.ReadTable(c.Routes)
+		if err != nil {
+			return nil, err
+		}
+
+		proxyConfig.Table = t.Over(proxyConfig.Table)
+	}
+
+	if err := checkBackendKeys(services.Keys, proxyConfig.Table.Backends); err != nil {
+		return nil, fmt.Errorf("%s: %w", c.Routes, err)
+	}
+
+	g, err := proxy.New(proxyConfig)
+	if err != nil {
+		return nil, err
+	}
+
+	services.Group.Defer("connections to backends", g.Close)
+	services.Ops.Register(role, func() (bool, string) { return true, strconv.Itoa(len(g.Routes())) + " routes" })
+	return g, services.Register(requests)
+}
+
+// routes returns the routes of the core, the features and the application.
+func routes(p *program.Program) proxy.Table {
+	var features []string
+	for _, f := range p.Features {
+		features = append(features, f.Routes)
+	}
+
+	publicPaths := slices.Collect(maps.Keys(p.PublicQueries()))
+	return proxy.Defaults(features...).
+		WithQueries(p.Paths()...).
+		WithOptionalLogin(publicPaths...).
+		WithComposites(p.Composites...).
+		WithCustomRoutes(p.Routes...)
+}
+
+// backends returns the backends in this process, and the configured addresses of the roles that run elsewhere.
+func backends(local map[string]http.Handler, c *Config, keys *signature.Keyring) (out []proxy.Backend) {
+	for name, h := range local {
+		out = append(out, proxy.Backend{Name: name, Handler: h})
+	}
+
+	for name, url := range map[string]string{"api": c.API, "identity": c.Identity} {
+		if url != "" && local[name] == nil {
+			out = append(out, proxy.Backend{Name: name, URL: url, Keys: keys, Trusted: true})
+		}
+	}
+
+	return out
+}
+
+// checkBackendKeys returns an error if an external backend has one of the principal keys, because the backend could
+// then send commands as any principal. principalKeys may be nil.
+func checkBackendKeys(principalKeys *signature.Keyring, external []proxy.Backend) error {
+	now := time.Now()
+	from := netip.IPv4Unspecified()
+	for _, b := range external {
+		if principalKeys == nil || b.Keys == nil {
+			continue
+		}
+
+		signed := b.Keys.SignSource(from, http.MethodGet, "/", now.Add(time.Minute))
+		if _, err := principalKeys.VerifySource(signed, http.MethodGet, "/", now); err == nil {
+			return fmt.Errorf("%w: keys_file of the backend %s has a key of principal.keys, with which it could "+
+				"send commands as any principal; create a separate key with `cqrsflow keys`",
+				event.ErrConfig, b.Name)
+		}
+	}
+
+	return nil
+}

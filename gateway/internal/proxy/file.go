@@ -1,0 +1,370 @@
+package proxy
+
+import (
+	_ "embed"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+)
+
+// Table is the content of a routes file.
+type Table struct {
+	Backends []Backend
+	Routes   []Route
+	// WithoutBuiltin leaves out the built-in routes.
+	WithoutBuiltin bool
+}
+
+// defaults is the YAML text of the core's routes.
+//
+//go:embed defaults/routes.yaml
+var defaults []byte
+
+// Defaults returns the built-in routes: the core's routes, followed by the routes of features, which are given as YAML.
+// New leaves out built-in routes whose backends are not configured.
+func Defaults(features ...string) Table {
+	t, err := ParseTable("the built-in routes", append(slices.Clip(defaults), strings.Join(features, "\n")...))
+	if err != nil {
+		panic(fmt.Sprintf("gateway: %v", err)) // cannot happen, because the routes are embedded
+	}
+
+	for i := range t.Routes {
+		t.Routes[i].builtin = true
+	}
+
+	return t
+}
+
+// WithQueries returns the table with a route for each of the paths. The routes copy their backend and limits from
+// GET /v1/events. If the table lacks that route, WithQueries adds nothing.
+func (t Table) WithQueries(paths ...string) Table {
+	i := slices.IndexFunc(t.Routes, func(rt Route) bool { return rt.Path == "/v1/events" })
+	if i < 0 {
+		return t
+	}
+
+	queryRoute := t.Routes[i]
+	t.Routes = slices.Clone(t.Routes)
+	for _, path := range paths {
+		queryRoute.Path = path
+		t.Routes = append(t.Routes, queryRoute)
+	}
+
+	return t
+}
+
+// WithOptionalLogin returns the table in which the GET routes with these paths admit requests without credentials.
+func (t Table) WithOptionalLogin(paths ...string) Table {
+	t.Routes = slices.Clone(t.Routes)
+	for i, rt := range t.Routes {
+		if slices.Contains(paths, rt.Path) && slices.Equal(rt.Methods, []string{http.MethodGet}) {
+			t.Routes[i].OptionalLogin = true
+		}
+	}
+
+	return t
+}
+
+// WithComposites returns the table with the given composite routes, which have the limits of queries.
+func (t Table) WithComposites(composites ...compose.Route) Table {
+	for _, c := range composites {
+		before := len(t.Routes)
+		t = t.WithQueries(c.Path)
+		// If WithQueries has added a route, turn that route into the composite route.
+		if len(t.Routes) > before {
+			rt := &t.Routes[before]
+			rt.Backend = ""
+			rt.Parts = c.Parts
+			rt.Timeout = c.Timeout
+		}
+	}
+
+	return t
+}
+
+// handlerGracePeriod is added to the timeout of a custom route, so that the backend's own response to a timeout
+// arrives. It also covers the time in which the backend reads the body.
+const handlerGracePeriod = 10 * time.Second
+
+// WithCustomRoutes returns the table with the application's routes, which have the backend and the limits of queries.
+func (t Table) WithCustomRoutes(routes ...routeapi.Route) Table {
+	for _, custom := range routes {
+		before := len(t.Routes)
+		t = t.WithQueries(custom.Path)
+		// If WithQueries has added a route, turn that route into the custom route.
+		if len(t.Routes) > before {
+			rt := &t.Routes[before]
+			rt.Methods = []string{custom.Method}
+			rt.Open = custom.Public
+			rt.Public = custom.Public
+			rt.Waits = false
+			rt.Timeout = custom.Timeout + handlerGracePeriod
+			rt.MaxBody = custom.MaxBody
+		}
+	}
+
+	return t
+}
+
+// WithBodies returns the table with another size limit for the bodies of commands, in bytes. If the limit for batches
+// is lower, it is raised to the same size.
+func (t Table) WithBodies(maxSize int64) Table {
+	t.Routes = slices.Clone(t.Routes)
+	for i := range t.Routes {
+		switch rt := &t.Routes[i]; {
+		case rt.Command:
+			rt.MaxBody = maxSize
+		case rt.Path == "/v1/commands":
+			rt.MaxBody = max(rt.MaxBody, maxSize)
+		}
+	}
+
+	return t
+}
+
+// ReadTable reads a routes file. Its error wraps event.ErrConfig, and lists all mistakes by file and line.
+func ReadTable(path string) (Table, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return Table{}, fmt.Errorf("%w: routes: %w", event.ErrConfig, err)
+	}
+
+	return ParseTable(path, text)
+}
+
+// ParseTable parses the text of a routes file. The name parameter identifies the file in error messages.
+func ParseTable(name string, text []byte) (Table, error) {
+	var doc yaml.Node
+	if err := yaml.Unmarshal(text, &doc); err != nil {
+		return Table{}, fmt.Errorf("%w: %s: %s", event.ErrConfig, name, strings.TrimPrefix(err.Error(), "yaml: "))
+	}
+
+	f := &fileParser{name: name, limits: map[string]RouteLimit{}}
+	if len(doc.Content) > 0 {
+		f.document(doc.Content[0])
+	}
+
+	return f.table, errors.Join(f.errs...)
+}
+
+// Over merges two tables, and t takes precedence. A backend of the other table is left out if t contains a backend
+// with the same name. A route is left out if t contains a route with the same method and path.
+func (t Table) Over(base Table) Table {
+	out := Table{Backends: slices.Clone(t.Backends), Routes: slices.Clone(t.Routes)}
+	if t.WithoutBuiltin {
+		return out
+	}
+
+	for _, b := range base.Backends {
+		if !slices.ContainsFunc(t.Backends, func(own Backend) bool { return own.Name == b.Name }) {
+			out.Backends = append(out.Backends, b)
+		}
+	}
+
+	for _, rt := range base.Routes {
+		rt.Methods = slices.DeleteFunc(slices.Clone(rt.Methods), func(method string) bool {
+			return slices.ContainsFunc(t.Routes, func(own Route) bool {
+				return own.Path == rt.Path && slices.Contains(own.Methods, method)
+			})
+		})
+		if len(rt.Methods) > 0 {
+			out.Routes = append(out.Routes, rt)
+		}
+	}
+
+	return out
+}
+
+// fileParser is a routes file while it is parsed. All errors are collected, so that they can be fixed together.
+type fileParser struct {
+	name  string
+	table Table
+	// limits contains the limits that the file defines, by name.
+	limits map[string]RouteLimit
+	errs   []error
+}
+
+// errorf records an error at the line of n.
+func (f *fileParser) errorf(n *yaml.Node, format string, args ...any) {
+	f.errs = append(f.errs, fmt.Errorf("%w: %s:%d: %s", event.ErrConfig, f.name, n.Line, fmt.Sprintf(format, args...)))
+}
+
+// fields reads a map with known keys. Unknown and repeated keys are errors.
+func (f *fileParser) fields(n *yaml.Node, label string, readers map[string]func(*yaml.Node)) {
+	f.eachEntry(n, label, func(key, value *yaml.Node) {
+		if read := readers[key.Value]; read != nil {
+			read(value)
+			return
+		}
+
+		f.errorf(key, "%s has no key %q; the keys are %s", label, key.Value,
+			strings.Join(slices.Sorted(maps.Keys(readers)), ", "))
+	})
+}
+
+// eachEntry calls read for each entry of a map. The label names the map in errors.
+func (f *fileParser) eachEntry(mapping *yaml.Node, label string, read func(key, value *yaml.Node)) {
+	if mapping.Kind == yaml.AliasNode {
+		mapping = mapping.Alias
+	}
+
+	if mapping.Kind != yaml.MappingNode {
+		f.errorf(mapping, "%s must be a map", label)
+		return
+	}
+
+	seen := map[string]bool{}
+	// Content alternates between keys and values.
+	for i := 0; i+1 < len(mapping.Content); i += 2 {
+		key := mapping.Content[i]
+		if seen[key.Value] {
+			f.errorf(key, "the key %q appears twice", key.Value)
+		}
+
+		seen[key.Value] = true
+		read(key, mapping.Content[i+1])
+	}
+}
+
+// list calls read for each item of a list. The label names the list in errors.
+func (f *fileParser) list(sequence *yaml.Node, label string, read func(*yaml.Node)) {
+	if sequence.Kind == yaml.AliasNode {
+		sequence = sequence.Alias
+	}
+
+	if sequence.Kind != yaml.SequenceNode {
+		f.errorf(sequence, "%s must be a list", label)
+		return
+	}
+
+	for _, item := range sequence.Content {
+		read(item)
+	}
+}
+
+// scalarReader returns a function that parses a YAML scalar and stores the result in *target.
+func scalarReader[T any](f *fileParser, target *T, label string, parse func(string) (T, error)) func(*yaml.Node) {
+	return func(n *yaml.Node) {
+		if n.Kind != yaml.ScalarNode {
+			f.errorf(n, "%s must be a single value", label)
+			return
+		}
+
+		v, err := parse(n.Value)
+		if err != nil {
+			f.errorf(n, "%s is %q; it %v", label, secret.RedactURL(n.Value), err)
+			return
+		}
+
+		*target = v
+	}
+}
+
+func parseString(s string) (string, error) { return s, nil }
+
+func parseBool(s string) (bool, error) {
+	switch s {
+	case "true":
+		return true, nil
+	case "false":
+		return false, nil
+	}
+
+	return false, errors.New("must be true or false")
+}
+
+// parseSize parses a positive size, and returns it in bytes.
+func parseSize(s string) (int64, error) {
+	n, err := config.ParseSize(s)
+	if err != nil {
+		return 0, err
+	}
+	if n < 1 {
+		return 0, errors.New("must be at least 1 byte")
+	}
+
+	return int64(n), nil
+}
+
+func parseDuration(s string) (time.Duration, error) {
+	d, err := time.ParseDuration(s)
+	if err != nil || d <= 0 {
+		return 0, errors.New("must be a duration such as 500ms or 20s")
+	}
+
+	return d, nil
+}
+
+// parseIntBetween returns a parser for whole numbers within the inclusive bounds, written without a sign.
+func parseIntBetween(minimum, maximum int) func(string) (int, error) {
+	return func(s string) (int, error) {
+		const maxDigits = 9
+		onlyDigits := len(s) <= maxDigits && strings.Trim(s, "0123456789") == ""
+		n, err := strconv.Atoi(s)
+		if !onlyDigits || err != nil || n < minimum || n > maximum {
+			return 0, fmt.Errorf("must be a whole number from %d to %d", minimum, maximum)
+		}
+
+		return n, nil
+	}
+}
+
+// readKeyring reads a file of keys, in the format of the setting principal.keys.
+func readKeyring(path string) (*signature.Keyring, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("must be a file of keys: %w", err)
+	}
+
+	keys, err := signature.ParseKeyring(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("must be a file of keys: %w", err)
+	}
+
+	return keys, nil
+}
+
+// parseBaseURL validates the address of a backend, and returns it without a trailing slash.
+func parseBaseURL(s string) (string, error) {
+	u, err := url.Parse(s)
+	if err != nil || !isBaseURL(u) {
+		return "", errors.New("must be a base URL such as http://10.0.0.7:8080, without a path")
+	}
+
+	return strings.TrimSuffix(s, "/"), nil
+}
+
+// isBaseURL reports whether u is an HTTP URL with only a scheme and a host.
+func isBaseURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	hasExtras := u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != ""
+	return isHTTP && u.Host != "" && !hasExtras
+}
+
+// methods are the HTTP methods of routes. In a routes file, a route with one method is written as
+// "get: /v1/orders". A route with several methods uses the keys "methods" and "path" instead.
+var methods = []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
+
+func parseMethod(s string) (string, error) {
+	if !slices.Contains(methods, s) {
+		return "", fmt.Errorf("must be one of %s", strings.Join(methods, ", "))
+	}
+
+	return s, nil
+}

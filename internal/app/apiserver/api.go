@@ -1,0 +1,84 @@
+package apiserver
+
+import (
+	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/documents"
+)
+
+// API is the http.Handler of commands and queries. It is safe for concurrent use.
+type API struct {
+	cfg    Config
+	server *api.Server
+	// operations are the routes with their descriptions. The documents are built from them.
+	operations []documents.Operation
+	documents  documents.Documents
+}
+
+// New returns an API. Its errors wrap event.ErrConfig.
+func New(cfg Config) (*API, error) {
+	a, err := newWithoutDocuments(cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := a.buildDocuments(); err != nil {
+		return nil, err
+	}
+
+	return a, nil
+}
+
+// ServeHTTP serves a request.
+func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.server.ServeHTTP(w, r) }
+
+// IsPublicRoute reports whether ServeHTTP would pass a request to a public custom route.
+func (a *API) IsPublicRoute(r *http.Request) bool {
+	if len(a.cfg.Routes.Routes) == 0 {
+		return false
+	}
+
+	route := a.server.RouteOf(r)
+	return route != nil && route.Custom && route.Open
+}
+
+// newWithoutDocuments returns an API whose documents are still empty.
+func newWithoutDocuments(cfg Config) (*API, error) {
+	if err := cfg.validate(); err != nil {
+		return nil, err
+	}
+
+	result := &API{cfg: cfg}
+	result.server = api.NewServer(api.Config{
+		Aggregates:   cfg.Aggregates,
+		Authenticate: cfg.Authenticate,
+		ForeignLogin: cfg.ForeignLogin,
+		Proxies:      cfg.Proxies,
+		Tracer:       cfg.Tracer,
+		Logger:       cfg.Logger,
+	}, cfg.Reads)
+	result.addRoutes()
+	return result, nil
+}
+
+// buildDocuments builds the documents from the routes.
+func (a *API) buildDocuments() error {
+	built, err := documents.Build(documents.Config{
+		Operations:   a.operations,
+		HasTenants:   a.cfg.Reads.HasTenants(),
+		Aggregates:   a.cfg.Aggregates,
+		Topics:       a.cfg.Topics,
+		Outbound:     a.cfg.Outbound,
+		Comments:     a.cfg.Comments,
+		ForeignLogin: a.cfg.ForeignLogin,
+		Described:    a.cfg.Described,
+		Problems:     a.cfg.Problems,
+	})
+	if err != nil {
+		return err
+	}
+
+	a.documents = *built // the routes already refer to this field
+	return nil
+}

@@ -1,0 +1,152 @@
+package apiserver
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"time"
+
+	oteltrace "go.opentelemetry.io/otel/trace"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/http/documents"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
+)
+
+// The defaults of Config.MaxBody and Config.MaxBatchBody.
+const (
+	defaultMaxBody      = 1 << 20
+	defaultMaxBatchBody = 16 << 20
+)
+
+// Config configures an API. The endpoints of a field that is nil, such as Commands or Pipeline, are not served.
+// There must be commands or queries to serve.
+type Config struct {
+	// Aggregates are the registered aggregate types. Required.
+	Aggregates []*aggregates.Type
+	// Topics are described by the AsyncAPI document. If Topics is empty, that document is not served.
+	Topics []documents.Topics
+	// Reads checks all permissions, and runs the queries. Required.
+	Reads *queryserver.Service
+	// Commands publishes commands.
+	Commands producerserver.HTTPCommands
+	// Authenticate identifies the principal of a request to an operation that needs a token. An error that wraps
+	// event.ErrUnavailable means that the credentials cannot be verified at present. After auth.ErrNoCredentials, the
+	// request continues anonymously if a policy permits that. Any other error means that the request is not
+	// authenticated. If Authenticate is nil, the principal is taken from the request's context.
+	Authenticate api.Authenticate
+	// ForeignLogin is true if the application provides Authenticate, which may then expect other credentials than an
+	// access token.
+	ForeignLogin bool
+	// Proxies are the trusted proxies in front of this process. Shared limits count anonymous callers by address.
+	Proxies httpserver.Proxies
+	// Composites are the application's routes that combine the responses of other routes.
+	Composites []compose.Route
+	// Routes are the application's custom routes.
+	Routes routeapi.Config
+	// Admin and Monitor serve the API for operators. Set both or neither.
+	Admin   operator.Admin
+	Monitor operator.Monitor
+	// Streams limits and checks the connections of live queries. A gateway in the same process shares it. If it is nil,
+	// the default limits of package sse apply.
+	Streams *sse.Streams
+	Extensions
+	// Reactions returns the IDs of the commands that reactors may have sent for an event. It is nil if there are no
+	// reactors.
+	Reactions func(e *event.Envelope) []string
+	// Signer signs commands on behalf of the request's principal (principal.FromContext). If nil, no command is signed.
+	// The commands of anonymous callers are signed only if they are prepared.
+	Signer *signature.Signer
+	// Preparer fills in the prepared fields of commands. It may be nil if no command has such fields.
+	Preparer producerserver.HTTPPreparer
+	// Comments contains the comments of the application's schemas, by the full name of the message or field. The
+	// documents show them.
+	Comments map[string]string
+	// MaxBody limits the body of a command, in bytes. The default is 1 MiB.
+	MaxBody int64
+	// MaxBatchBody limits the body of a batch, in bytes. The default is 16 MiB.
+	MaxBatchBody int64
+	// Now returns the time at which previews are decided. The default is time.Now.
+	Now func() time.Time
+	// Tracer starts a span for every request whose trace is sampled. If nil, there are no spans.
+	Tracer oteltrace.Tracer
+	// Logger defaults to slog.Default().
+	Logger *slog.Logger
+}
+
+func (c *Config) setDefaults() {
+	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
+	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, defaultMaxBatchBody)
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	if c.Streams == nil {
+		c.Streams = sse.New(sse.Config{})
+	}
+}
+
+// validate sets the defaults and checks the configuration.
+func (c *Config) validate() error {
+	c.setDefaults()
+
+	switch {
+	case len(c.Aggregates) == 0:
+		return configErrorf("Aggregates is empty")
+	case c.Reads == nil:
+		return configErrorf("Reads is missing")
+	case c.MaxBody < 1:
+		return configErrorf("MaxBody is %d; it must be at least 1", c.MaxBody)
+	case c.MaxBatchBody < c.MaxBody:
+		return configErrorf("MaxBatchBody is %d; it must be at least MaxBody, %d", c.MaxBatchBody, c.MaxBody)
+	case c.Commands == nil && !c.Reads.HasQueries():
+		return configErrorf("there is nothing to serve")
+	}
+
+	return nil
+}
+
+func configErrorf(format string, args ...any) error {
+	return fmt.Errorf("%w: api: %s", event.ErrConfig, fmt.Sprintf(format, args...))
+}
+
+// Extensions contains the additions of features to the API. The zero value adds nothing.
+type Extensions struct {
+	// Endpoints are additional queries.
+	Endpoints []api.Endpoint
+	// Operations are additional operations for operators.
+	Operations []operator.Operation
+	// Check validates a decoded command before it is published. A non-nil result rejects the request.
+	Check func(t *aggregates.Type, command any) *event.FieldError
+	// Assigner chooses the variants that decide commands.
+	Assigner api.Assigner
+	// Described are operations that other services serve at the same address. The OpenAPI document includes them.
+	Described []apidoc.Operation
+	// Problems are the problems that only the Described operations return.
+	Problems []apidoc.Problem
+	// Outbound are the outbound topics. The AsyncAPI document includes them.
+	Outbound []apidoc.OutboundTopic
+}
+
+// Add adds the extensions of another feature. Only one feature can have a Check or an Assigner.
+func (e *Extensions) Add(other Extensions) {
+	e.Endpoints = append(e.Endpoints, other.Endpoints...)
+	e.Operations = append(e.Operations, other.Operations...)
+	e.Described = append(e.Described, other.Described...)
+	e.Problems = append(e.Problems, other.Problems...)
+	e.Outbound = append(e.Outbound, other.Outbound...)
+	if other.Check != nil {
+		e.Check = other.Check
+	}
+
+	if other.Assigner != nil {
+		e.Assigner = other.Assigner
+	}
+}

@@ -1,0 +1,69 @@
+package apiserver
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// Related events name their streams, and the event that a reactor sent their command for.
+func TestRelated(t *testing.T) {
+	f := newFixture(t, func(c *setup) {
+		c.Reactions = func(e *event.Envelope) []string { return []string{"to " + e.ID()} }
+	})
+	purchase := recorded(7, "customer.v1.PurchaseRecorded", &customerv1.PurchaseRecorded{})
+	purchase.Aggregate = "customer"
+	purchase.Stream = "c1"
+	purchase.CausationID = "to o1/2"
+	// listed after its effect, because of a clock that is slow
+	f.history.events = []readstore.Event{purchase, recorded(2, "order.v1.OrderPaid", &orderv1.OrderPaid{})}
+	list := decode[api.RelatedList](t,
+		f.do(http.MethodGet, "/v1/events?correlation=a%2Fb&cursor=x", "").want(200).body)
+	if len(list.Items) != 2 || list.Cursor != "next" {
+		t.Fatalf("%+v", list)
+	}
+
+	if got := list.Items[0]; got.Aggregate != "customer" || got.Stream != "c1" || got.Sequence != 7 ||
+		got.CausedBy != "order/o1/2" || list.Items[1].CausedBy != "" {
+		t.Errorf("%+v", list.Items)
+	}
+
+	if want := []string{"a/b", "x", "order", "customer", "account"}; !slices.Equal(f.history.related, want) {
+		t.Errorf("requested %q, want %q", f.history.related, want)
+	}
+
+	f.history.outcome = wire.Outcome{
+		Aggregate: "order",
+		Stream:    "o1",
+		CommandID: "c",
+		Kind:      event.Rejected,
+		Code:      "no",
+	}
+	if got := decode[api.RelatedList](t,
+		f.do(http.MethodGet, "/v1/events?correlation=c", "").want(200).body).Unsuccessful; len(got) != 1 ||
+		got[0].Aggregate != "order" || got[0].Stream != "o1" || got[0].Code != "no" {
+		t.Errorf("rejected: %+v", got)
+	}
+
+	if r := f.do(http.MethodGet, "/v1/events", "").want(400); !strings.Contains(r.body, `"correlation"`) {
+		t.Error(r.body)
+	}
+}
+
+// Events of aggregates whose whole history the caller may not see are not read.
+func TestRelatedOfWhatMayBeSeen(t *testing.T) {
+	f := guarded(t,
+		`@id("clerks-look-back") permit (principal in Role::"clerk", action == Action::"orders.history", resource);`)
+	f.as("cleo/clerk", http.MethodGet, "/v1/events?correlation=x", "").want(200)
+	if want := []string{"x", "", "order"}; !slices.Equal(f.history.related, want) {
+		t.Errorf("requested %q, want %q", f.history.related, want)
+	}
+}

@@ -1,0 +1,72 @@
+package apiserver
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+)
+
+// Commands are signed for their sender, exactly as they are published. Those of anonymous callers are not signed.
+func TestCommandsAreSigned(t *testing.T) {
+	keys, err := signature.ParseKeyring(secret.GenerateText("k"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	f := newFixture(t, func(c *setup) { c.Signer = &signature.Signer{Keys: keys} })
+	var signed []string
+	f.processor.override = func(c wire.Command, _, contentType string, body []byte) (wire.Outcome, error) {
+		m := signature.MessageOf("cqrsflow.order.commands", &c, contentType, body)
+		p, err := keys.Verify([]byte(c.Auth), &m, time.Now())
+		if err != nil {
+			t.Errorf("%s: %v", c.Type, err)
+		}
+
+		signed = append(signed, p.String()+" "+strings.Join(p.Roles, ",")+" "+p.Session)
+		return wire.Outcome{Kind: event.Rejected, Code: "no", Stream: c.Stream, CommandID: c.ID}, nil
+	}
+	send := func(as principal.Principal, path, contentType, body string) {
+		r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(body))
+		r.Header.Set("Content-Type", contentType)
+		r.Header.Set("If-Match", `"7"`)
+		if path == "/v1/commands" {
+			r.Header.Del("If-Match")
+		}
+
+		f.send(r.WithContext(principal.NewContext(r.Context(), as)))
+	}
+	ada := principal.Principal{Kind: principal.User, ID: "ada", Session: "s-1", Roles: []string{"clerk", "auditor"}}
+	send(ada, "/v1/orders/o1/place", "application/json", placeBody)
+	send(ada, "/v1/commands", "application/x-ndjson", `{"aggregate":"order","id":"o1","command":"pay","data":{}}`)
+	send(principal.Principal{}, "/v1/orders/o1/place", "application/json", placeBody)
+	want := []string{"user:ada auditor,clerk s-1", "user:ada auditor,clerk s-1", "anonymous  "}
+	if strings.Join(signed, "|") != strings.Join(want, "|") {
+		t.Errorf("signed as %q, want %q", signed, want)
+	}
+}
+
+// The problems of a gateway in front of the API are documented.
+func TestGatewayIsDocumented(t *testing.T) {
+	paths := documented(t).do(http.MethodGet, "/openapi.json", "").json()["paths"].(map[string]any)
+	responses := paths["/v1/orders"].(map[string]any)["get"].(map[string]any)["responses"].(map[string]any)
+	for _, status := range []string{"408", "429", "502", "504"} {
+		if responses[status] == nil {
+			t.Errorf("%s is not documented", status)
+		}
+	}
+
+	for _, code := range api.GatewayCodes {
+		if api.NewProblem(code, "").Code != code {
+			t.Errorf("the problem %s is not described", code)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+)
+
+// authenticate puts the principal into the request's context. It is called for every route except those with
+// Route.Open.
+func (s *Server) authenticate(call *Call, route *Route) error {
+	if s.cfg.Authenticate == nil {
+		return nil
+	}
+
+	ctx, err := s.cfg.Authenticate(call.Request)
+	// The application's login returns the anonymous principal for a visitor, who has no more rights than a caller
+	// without credentials.
+	isVisitor := err == nil && principal.FromContext(ctx).Kind == principal.Anonymous
+	if isVisitor && !s.admitsAnonymous(route) {
+		err = auth.ErrNoCredentials
+	}
+
+	switch {
+	case errors.Is(err, event.ErrUnavailable): // fail closed if the credentials cannot be verified
+		return &CausedProblem{
+			Problem: NewProblem(CodeUnavailable, "The caller cannot be authenticated at present; nothing was done.").
+				WithHeader("Retry-After", "1"),
+			Cause: err,
+		}
+	case errors.Is(err, auth.ErrNoCredentials) && s.admitsAnonymous(route):
+		call.NoCredentials = true
+		ctx = principal.NewContext(call.Request.Context(), principal.Principal{})
+	case err != nil:
+		s.permissions.LogDenial(call.Request.Context(), call.Origin(), "", CodeUnauthenticated, err.Error())
+		return s.unauthenticated(err)
+	}
+
+	call.anonymous = principal.FromContext(ctx).Kind == principal.Anonymous
+	call.Request = call.Request.WithContext(ctx)
+	return nil
+}
+
+// unauthenticated returns a problem with the status 401. The cause is logged, but not sent to the caller.
+func (s *Server) unauthenticated(cause error) error {
+	if s.cfg.ForeignLogin {
+		return &CausedProblem{Problem: NewProblem(CodeUnauthenticated, "You are not logged in."), Cause: cause}
+	}
+
+	p := NewProblem(CodeUnauthenticated, "This needs a valid access token, sent as Authorization: Bearer …")
+	return &CausedProblem{Problem: p.WithHeader("WWW-Authenticate", `Bearer realm="cqrsflow"`), Cause: cause}
+}
+
+// Authenticate returns the request's context with the caller's principal (principal.NewContext). See apiserver.Config.
+type Authenticate func(r *http.Request) (context.Context, error)
+
+// TenantHeader is the header in which a service names the tenant on whose behalf it acts.
+const TenantHeader = "Cqrs-Tenant"
+
+// enterTenant checks the request's tenant, which a service may choose with TenantHeader. If that header is present,
+// enterTenant puts the chosen tenant into the request's context.
+func (s *Server) enterTenant(call *Call) error {
+	tenant, hasHeader, err := SingleHeader(call.Request.Header, TenantHeader)
+	if err != nil {
+		return err
+	}
+
+	ctx, err := s.permissions.EnterTenant(call.Request.Context(), call.Origin(), tenant, hasHeader)
+	if err != nil {
+		return err
+	}
+
+	if hasHeader {
+		call.Request = call.Request.WithContext(ctx)
+	}
+
+	return nil
+}

@@ -1,0 +1,87 @@
+package api
+
+import (
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// ProblemOfOutcome returns the problem for a command that was not accepted.
+func ProblemOfOutcome(outcome wire.Outcome) *Problem {
+	var code string // selects the status and the title
+	switch outcome.Kind {
+	case event.Rejected:
+		code = rejectedProblemCode(outcome.Code)
+	case event.Conflict:
+		code = CodeConflict
+	case event.Invalid:
+		if isReleaseMismatch(outcome.Code) {
+			return NewProblem(CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
+		}
+
+		code = invalidProblemCode(outcome.Code)
+	case event.Denied:
+		if outcome.Code == wire.CodePrincipalExpired { // the command waited too long in this process
+			return NewProblem(CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
+		}
+
+		code = CodeDenied
+	default:
+		return NewProblem(CodeInternal,
+			"This version of the server does not know the kind of the outcome.")
+	}
+
+	problem := NewProblem(code, outcome.Message)
+	if outcome.Code != "" {
+		problem.Code = outcome.Code
+	}
+
+	return problem
+}
+
+// ProblemOfRejection returns the problem for a rejection that a producer.Client has returned. A rejection lacks the
+// kind of its outcome, so the kind is derived from the code.
+func ProblemOfRejection(rejection *event.Rejection) *Problem {
+	outcome := wire.Outcome{Kind: event.Rejected, Code: rejection.Code, Message: rejection.Message}
+	switch code := rejection.Code; {
+	case code == wire.CodeVersionConflict:
+		outcome.Kind = event.Conflict
+	case code == wire.CodePermissionDenied, code == wire.CodePrincipalInvalid,
+		code == wire.CodePrincipalExpired:
+		outcome.Kind = event.Denied
+	case code == invalidProblemCode(code), code == wire.CodeInvalidDataSubject, isReleaseMismatch(code):
+		outcome.Kind = event.Invalid
+	}
+
+	problem := ProblemOfOutcome(outcome)
+	problem.Errors = rejection.Fields
+	return problem
+}
+
+// isReleaseMismatch reports whether the code of an outcome shows that the processor runs another release than this
+// process.
+func isReleaseMismatch(outcomeCode string) bool {
+	return outcomeCode == wire.CodeNotPrepared || outcomeCode == wire.CodeUnknownField
+}
+
+// rejectedProblemCode returns the kind of problem for the code of a rejected command.
+func rejectedProblemCode(outcomeCode string) string {
+	switch outcomeCode {
+	case wire.CodeInternal: // the aggregate failed; no business rule rejected the command
+		return CodeInternal
+	case CodeOutsideBoundary:
+		return outcomeCode
+	default:
+		return CodeRejected
+	}
+}
+
+// invalidProblemCode returns the kind of problem for the code of an invalid command.
+func invalidProblemCode(outcomeCode string) string {
+	switch outcomeCode {
+	case CodeReused, CodeUnknownCommand, CodeMalformedCommand, CodeWrongPartition,
+		CodeEventTooLarge, CodeNoTenant, CodeStepOnly, CodeOutsideKey:
+		return outcomeCode
+	default:
+		return CodeInvalid
+	}
+}

@@ -1,3 +1,0 @@
-// Package publish writes encoded commands to their topics, and waits for their outcomes. It is the engine of package
-// producer, and of everything else that sends commands.
-package publish

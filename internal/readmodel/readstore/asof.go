@@ -1,0 +1,209 @@
+package readstore
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// At is a point in a stream's history. The zero At is the present. At most one field may be set.
+type At struct {
+	// Version selects the state after that many events.
+	Version event.Version
+	// RecordedAt selects the state as it was known at that time, from all events recorded by then.
+	RecordedAt time.Time
+	// EffectiveAt selects the state as it was at that time, according to what is known now. It folds all events that
+	// happened by then, in the order of their versions. A backdated event is included even if an event that it depends
+	// on is not, so an order can appear shipped but not yet paid. Before the time of its first event, a stream has no
+	// state, except for aggregates with decider.NoCreationEvent.
+	EffectiveAt time.Time
+}
+
+// addConditions limits the events to read. Within a stream, recorded times never decrease, so a recorded time selects
+// the first events of the stream, as a version does. Effective times can decrease, so all events are read, and the
+// method includes checks each of them.
+func (a At) addConditions(w *where) {
+	switch {
+	case a.Version > 0:
+		w.add("version <= ?", int64(a.Version))
+	case !a.RecordedAt.IsZero():
+		w.add("recorded_time <= ?", a.RecordedAt)
+	}
+}
+
+// includes reports whether an event had happened by EffectiveAt. It is true if EffectiveAt is not set.
+func (a At) includes(e *event.Envelope) bool {
+	return a.EffectiveAt.IsZero() || !e.Time.After(a.EffectiveAt)
+}
+
+// EventError means that this version of the program cannot read an event.
+type EventError struct {
+	Aggregate string
+	Stream    event.StreamID
+	Version   event.Version
+	Type      string
+	// Err wraps event.ErrUndecodable or event.ErrUnknownType.
+	Err error
+}
+
+// Error names the event, and describes the problem.
+func (e *EventError) Error() string {
+	return fmt.Sprintf("state of %s/%s at version %d (%s): %v", e.Aggregate, e.Stream, e.Version, e.Type, e.Err)
+}
+
+// Unwrap returns Err.
+func (e *EventError) Unwrap() error { return e.Err }
+
+// State folds a stream with its aggregate's decider, up to a point in its history. The snapshot has the version and the
+// recorded time of the last folded event. The error is:
+//   - event.ErrNotFound if the stream has no events
+//   - ErrDeleted if the stream has been deleted; only a subscriber can read its earlier states
+//   - query.ErrNotYet if the stream had no events at that time, or has not reached the version
+//   - an *EventError if this version of the program cannot read an event
+//   - event.ErrCorrupt if a version is missing
+//   - personal.ErrErased if a subscriber asks for a state whose data a later erasure has destroyed
+func (h *History) State(
+	ctx context.Context,
+	aggregate string,
+	stream event.StreamID,
+	at At,
+) (aggregates.Snapshot, error) {
+	typ, address, err := h.resolveStream(ctx, aggregate, stream)
+	if err != nil {
+		return aggregates.Snapshot{}, err
+	}
+
+	action := fmt.Sprintf("state of %s/%s", aggregate, stream)
+	var clause where
+	clause.add("aggregate = ?", aggregate)
+	clause.add("stream = ?", string(stream))
+	clause.add("tenant = ?", address.Tenant)
+	at.addConditions(&clause)
+	snapshot := h.cache.latestBefore(typ, address, at)
+	if snapshot.Version > 0 {
+		clause.add("version > ?", int64(snapshot.Version))
+	}
+
+	// A state with decrypted data is not cached, because the cache would not notice an erasure.
+	cacheable := at.EffectiveAt.IsZero()
+	events := personal.Decrypter{Cipher: h.cipher, Purpose: personal.PurposeOf(ctx)}
+	events.Next = func(envelope *event.Envelope) (err error) {
+		if snapshot.State, err = typ.Replay(snapshot.State, envelope); err != nil {
+			return &EventError{
+				Aggregate: aggregate,
+				Stream:    stream,
+				Version:   envelope.Version,
+				Type:      envelope.Type,
+				Err:       err,
+			}
+		}
+
+		snapshot.Version = envelope.Version
+		snapshot.RecordedTime = envelope.RecordedTime
+		if cacheable {
+			h.cache.add(typ, address, snapshot)
+		}
+
+		return nil
+	}
+
+	// Rows are folded as they arrive, so that a long stream is never in memory as a whole.
+	view := eventsView(ctx)
+	rows, _ := h.pool.Query(ctx, eventSelect+view+clause.String()+` ORDER BY version`, clause.args...)
+	defer rows.Close()
+	cachedVersion := snapshot.Version
+	lastVersion := cachedVersion
+	for rows.Next() {
+		var envelope event.Envelope
+		if err := scanEnvelope(rows, &envelope); err != nil {
+			return aggregates.Snapshot{}, StoreError(ctx, action, err)
+		}
+
+		if envelope.Version != lastVersion+1 {
+			return aggregates.Snapshot{}, fmt.Errorf("%s: %w: version %d follows %d",
+				action, event.ErrCorrupt, envelope.Version, lastVersion)
+		}
+
+		lastVersion = envelope.Version
+		if !at.includes(&envelope) {
+			// Without the first event, later events would produce an impossible state
+			if lastVersion == 1 && !typ.NoCreationEvent {
+				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, readoptions.ErrNotYet)
+			}
+
+			continue
+		}
+
+		cacheable = cacheable && !personal.IsEncrypted(envelope.Data)
+		if err := events.Add(ctx, &envelope); err != nil {
+			return aggregates.Snapshot{}, err
+		}
+	}
+
+	if err := rows.Err(); err != nil {
+		return aggregates.Snapshot{}, StoreError(ctx, action, err)
+	}
+	if err := events.Flush(ctx); err != nil {
+		return aggregates.Snapshot{}, err
+	}
+
+	// If the view has returned no event, it may hide the stream, whose earlier state can still be in the cache.
+	isDeleted := aggregates.IsDeleted(snapshot.State)
+	mayBeHidden := view == servedEvents && lastVersion == cachedVersion
+	if mayBeHidden && (typ.Deletable || cachedVersion > 0) {
+		if isDeleted, err = h.IsDeleted(ctx, aggregate, stream); err != nil {
+			return aggregates.Snapshot{}, err
+		}
+	}
+
+	if isDeleted {
+		return aggregates.Snapshot{}, deleted(aggregate, stream)
+	}
+
+	if handling, isHandler := personal.HandlingOf(ctx); isHandler && events.HasErased && !handling.AcceptErased {
+		if err := h.checkNotErasedAfter(ctx, address, lastVersion); err != nil {
+			return aggregates.Snapshot{}, err
+		}
+	}
+
+	if snapshot.Version > 0 && snapshot.Version >= at.Version {
+		return snapshot, nil
+	}
+
+	// No event was read. Either the stream does not exist, or it was created after RecordedAt.
+	if lastVersion == 0 {
+		created, err := h.createdAt(ctx, view, address)
+		if err != nil {
+			return aggregates.Snapshot{}, err
+		}
+
+		if at.RecordedAt.IsZero() || !created.After(at.RecordedAt) {
+			// The first event matches the query above, but that query did not return it. The stream was therefore
+			// created only after that query had run.
+			return aggregates.Snapshot{}, notFound(aggregate, stream)
+		}
+	}
+
+	return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, readoptions.ErrNotYet)
+}
+
+// checkNotErasedAfter returns personal.ErrErased if a stream has a Forgotten event after a version. It asks the read
+// model that erases the keys, because the history can be behind that read model.
+func (h *History) checkNotErasedAfter(ctx context.Context, address event.Address, version event.Version) error {
+	const sql = `SELECT EXISTS (SELECT FROM {views}.all_personal_data_forgotten ` + whereStream + `AND version > $4)`
+	var isErased bool
+	row := h.pool.QueryRow(ctx, sql, address.Aggregate, string(address.Stream), address.Tenant, int64(version))
+	if err := row.Scan(&isErased); err != nil {
+		return StoreError(ctx, "look for erasures of "+address.String(), err)
+	}
+	if isErased {
+		return fmt.Errorf("state of %s at version %d: %w", address, version, personal.ErrErased)
+	}
+
+	return nil
+}

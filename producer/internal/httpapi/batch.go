@@ -1,0 +1,360 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode/utf8"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// MaxBatch is the largest number of commands in one request.
+const MaxBatch = 1000
+
+// singleCommandHeaders are the headers that a batch refuses, each with the field of a BatchLine that replaces it.
+var singleCommandHeaders = []struct{ header, field string }{
+	{"Idempotency-Key", "commandId"},
+	{"If-Match", "expectedVersion"},
+	{"If-None-Match", "expectedVersion"},
+	{api.UnitHeader, "unit"},
+}
+
+// result is the outcome of one line, or the error that prevented an outcome.
+type result struct {
+	outcome wire.Outcome
+	err     error
+}
+
+// SendBatch is POST /v1/commands. The lines are published in order, without waiting for each other, and the response
+// lists their results in the same order. A line that cannot be read gets a problem. The other lines are still
+// published.
+func (h *Handler) SendBatch(call *api.Call) error {
+	for _, refused := range singleCommandHeaders {
+		if call.Request.Header.Get(refused.header) != "" {
+			return api.Malformed(refused.header,
+				"a batch does not accept this header; set "+refused.field+" on each line instead")
+		}
+	}
+
+	if call.Request.Header.Get("Cqrs-Await") != "" {
+		return api.Malformed("Cqrs-Await", "a batch cannot wait for events that follow; send the command by itself")
+	}
+
+	prefer, err := api.ParsePreferences(call.Request.Header)
+	if err != nil {
+		return err
+	}
+
+	waitFor, err := h.parseWaitFor(call.Request.Header)
+	if err != nil {
+		return err
+	}
+
+	metadata, err := parseMetadata(call.Request.Header)
+	if err != nil {
+		return err
+	}
+
+	body, err := h.readBody(call, h.cfg.MaxBatchBody, "application/x-ndjson", "application/ndjson", "application/jsonl")
+	if err != nil {
+		return err
+	}
+
+	lines, err := splitLines(body)
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(call.Request.Context(), prefer.Timeout())
+	defer cancel()
+
+	renderTimeout := prefer.Timeout() + renderGracePeriod
+	renderCtx, cancelRender := context.WithTimeout(call.Request.Context(), renderTimeout)
+	defer cancelRender()
+
+	submissions := make([]submission, len(lines))
+	results := make([]chan result, len(lines))
+	// A result stays in memory until all earlier lines have been written, so the total size of the states is limited.
+	// The states beyond the limit are read from the history, one at a time.
+	var totalStateBytes atomic.Int64
+	for i, line := range lines {
+		done := make(chan result, 1)
+		results[i] = done
+		sub, err := h.readLine(ctx, call, line, prefer, metadata)
+		submissions[i] = sub
+		if err != nil {
+			done <- result{err: err}
+			continue
+		}
+
+		onOutcome := func(outcome wire.Outcome, err error) {
+			if totalStateBytes.Add(stateBytes(outcome)) > h.cfg.MaxBatchBody {
+				outcome = withoutStates(outcome)
+			}
+
+			done <- result{outcome: outcome, err: err}
+		}
+		err = h.cfg.Commands.Enqueue(ctx, sub.command, sub.aggregate.Name, sub.contentType, sub.body, onOutcome)
+		if err != nil {
+			done <- result{err: err}
+		}
+	}
+
+	call.Writer.Header().Set("Content-Type", "application/x-ndjson")
+	call.Writer.Header().Set("Cache-Control", "no-store")
+	for i, sub := range submissions {
+		line := h.responseLine(ctx, renderCtx, call, sub, <-results[i], waitFor)
+		if _, err := call.Writer.Write(line); err != nil {
+			return nil // the caller has disconnected; the published commands are still decided
+		}
+	}
+
+	if len(lines) == 0 {
+		call.Writer.WriteHeader(http.StatusOK)
+	}
+
+	return nil
+}
+
+// renderGracePeriod is how long a batch may still read from the history after its wait has ended. One late line can use
+// up the whole wait, and the later lines still need their states.
+const renderGracePeriod = 5 * time.Second
+
+// stateBytes returns the total size of the states in an outcome.
+func stateBytes(o wire.Outcome) int64 {
+	n := len(o.State)
+	for _, s := range o.Streams {
+		n += len(s.State)
+	}
+
+	return int64(n)
+}
+
+// withoutStates returns a copy of an outcome from which all states have been removed.
+func withoutStates(o wire.Outcome) wire.Outcome {
+	o.State, o.Streams = nil, slices.Clone(o.Streams)
+	for i := range o.Streams {
+		o.Streams[i].State = nil
+	}
+
+	return o
+}
+
+// responseLine renders the result of one line of a batch. waitCtx limits the wait for the read models in waitFor, and
+// renderCtx limits the lookups in the history.
+func (h *Handler) responseLine(
+	waitCtx, renderCtx context.Context,
+	call *api.Call,
+	sub submission,
+	lineResult result,
+	waitFor []string,
+) []byte {
+	if lineResult.err != nil && sub.aggregate == nil { // the line was rejected before it got a command ID
+		return h.problemLine(call, sub, lineResult.err)
+	}
+	if lineResult.err != nil {
+		return h.problemLine(call, sub, commandProblem(sub.command.ID, lineResult.err))
+	}
+
+	resp := h.buildResponse(renderCtx, sub, lineResult.outcome)
+	if resp.accepted == nil {
+		return h.problemLine(call, sub, resp.problem)
+	}
+
+	positions := []event.Position{lineResult.outcome.Position}
+	resp.accepted.Behind = h.waitForModels(waitCtx, positions, waitFor)
+	resp.accepted.Status = http.StatusOK
+	line, err := api.Encode(resp.accepted)
+	if err != nil {
+		return h.problemLine(call, sub, err)
+	}
+
+	return line
+}
+
+// problemLine renders an error as a line of the response to a batch.
+func (h *Handler) problemLine(call *api.Call, sub submission, err error) []byte {
+	problem := *api.ProblemOf(err)
+	if problem.Code == api.CodeInternal {
+		h.cfg.Logger.Error("line of a batch failed", "path", sub.path, "traceId", call.Trace.TraceID, "error", err)
+	}
+
+	if sub.hasKey {
+		problem.NoteEarlierAttempts()
+	}
+
+	problem.TraceID = call.Trace.TraceID
+	problem.Instance = cmp.Or(sub.path, call.Request.URL.EscapedPath())
+	line, err := api.Encode(&problem)
+	if err != nil { // cannot happen: the state would have to be invalid JSON
+		return []byte(`{"status":500,"code":"internal"}` + "\n")
+	}
+
+	return line
+}
+
+// splitLines returns the lines of a batch that are not blank. More than MaxBatch lines are an error.
+func splitLines(body []byte) ([][]byte, error) {
+	var lines [][]byte
+	for line := range bytes.SplitSeq(body, []byte("\n")) {
+		line = bytes.TrimSpace(line)
+		if len(line) == 0 {
+			continue
+		}
+
+		if len(lines) == MaxBatch {
+			return nil, api.NewProblem(api.CodeTooLarge,
+				fmt.Sprintf("The batch has more than %d lines; none of it was published.", MaxBatch))
+		}
+
+		lines = append(lines, line)
+	}
+
+	return lines, nil
+}
+
+// readLine turns a line into a submission. Its errors are Problems about the line. metadata is the metadata of the
+// whole batch.
+func (h *Handler) readLine(
+	ctx context.Context,
+	call *api.Call,
+	line []byte,
+	prefer api.Preferences,
+	metadata event.Metadata,
+) (sub submission, _ error) {
+	var input api.BatchLine
+	defer func() { sub.hasKey = input.CommandID != "" }()
+
+	if int64(len(line)) > h.cfg.MaxBody {
+		return submission{}, api.TooLarge(h.cfg.MaxBody)
+	}
+	if !utf8.Valid(line) {
+		return submission{}, api.NewProblem(api.CodeMalformed, "The line is not valid UTF-8.")
+	}
+
+	switch err := strictjson.Decode(line, &input); {
+	case errors.Is(err, strictjson.ErrTrailingData):
+		return submission{}, api.NewProblem(api.CodeMalformed,
+			"The line cannot be read: there is more after the object.")
+	case err != nil:
+		return submission{}, api.NewProblem(api.CodeMalformed, "The line cannot be read: "+jsonMessage(err)+".")
+	}
+
+	typ := h.service.Aggregate(input.Aggregate)
+	if typ == nil {
+		return submission{}, api.NewProblem(api.CodeUnknownAggregate,
+			"There is no aggregate type "+reads.Quote(input.Aggregate)+"; there are "+
+				strings.Join(h.aggregateNames(), ", ")+".")
+	}
+
+	commandType, ok := typ.Command(input.Command)
+	if !ok || !commandType.Public {
+		return submission{}, unknownCommand(typ, input.Command)
+	}
+
+	if err := h.service.CheckCommand(ctx, call.Origin(), commandType.Type); err != nil {
+		return submission{}, err
+	}
+
+	id, err := wire.ParseStreamID(input.ID)
+	if err != nil {
+		return submission{}, api.Malformed("id", api.ValidationMessage(err))
+	}
+	if err := checkKey("commandId", input.CommandID); input.CommandID != "" && err != nil {
+		return submission{}, err
+	}
+
+	var expected *event.Version
+	if len(input.ExpectedVersion) > 0 {
+		v, ok := api.ParseNatural(strings.Trim(string(input.ExpectedVersion), `"`))
+		if !ok {
+			return submission{}, api.Malformed("expectedVersion",
+				"it must be a version: a whole number, at least 0")
+		}
+
+		expected = new(event.Version(v))
+	}
+
+	sub = submission{aggregate: typ, path: "/v1/" + typ.Plural + "/" + input.ID + "/" + input.Command}
+	sub.command, err = h.newCommand(call, typ, commandType, id, input.CommandID, expected, prefer)
+	if err != nil {
+		return submission{}, err
+	}
+
+	if err := sub.setMetadata(ctx, "metadata", metadata.With(input.Metadata)); err != nil {
+		return sub, err
+	}
+
+	sub.contentType, sub.body, err = h.encodeCommand(call, typ, commandType, input.Data)
+	if err != nil {
+		return sub, err
+	}
+
+	if err := h.prepare(ctx, &sub); err != nil {
+		return sub, err
+	}
+
+	if err := h.assign(ctx, &sub, "unit", input.Unit); err != nil {
+		return sub, err
+	}
+
+	return sub, h.sign(call, &sub)
+}
+
+// jsonMessage describes an error of encoding/json without the names of Go types.
+func jsonMessage(err error) string {
+	var syntaxErr *json.SyntaxError
+	var typeErr *json.UnmarshalTypeError
+	switch {
+	case errors.As(err, &syntaxErr):
+		return fmt.Sprintf("%s at byte %d", syntaxErr, syntaxErr.Offset)
+	case errors.As(err, &typeErr) && typeErr.Field == "":
+		return "it is a " + typeErr.Value + ", not an object"
+	case errors.As(err, &typeErr) && typeErr.Field == "metadata":
+		return "metadata must be an object whose values are strings"
+	case errors.As(err, &typeErr):
+		return fmt.Sprintf("%s is a %s, not a string", typeErr.Field, typeErr.Value)
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return "it ends too early"
+	}
+
+	return strings.TrimPrefix(err.Error(), "json: ")
+}
+
+func (h *Handler) aggregateNames() []string {
+	names := make([]string, len(h.cfg.Aggregates))
+	for i, t := range h.cfg.Aggregates {
+		names[i] = t.Name
+	}
+
+	return names
+}
+
+// AnonymousMaySend reports whether an anonymous caller may send any command. The route for batches uses it as
+// Route.Anonymous. This avoids reading a large body when every line would be denied.
+func (h *Handler) AnonymousMaySend() bool {
+	for _, typ := range h.cfg.Aggregates {
+		for _, command := range typ.Commands {
+			if command.Public && h.service.CanSend(principal.Principal{}, command.Type) {
+				return true
+			}
+		}
+	}
+
+	return false
+}

@@ -1,0 +1,88 @@
+package processor
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
+)
+
+// The snapshots topic is lost, but the local store is not, so the next rounds contain only the changed streams. An
+// owner without a store detects that the snapshots are incomplete, and reads the log.
+func TestRoundsContinueLostSnapshots(t *testing.T) {
+	for name, c := range map[string]struct {
+		// stream gets a command before the loss. Only s0 to s4 get commands afterwards.
+		stream string
+		// window determines whether the lost pages of known commands still matter. With a small window, they do not.
+		window int
+		want   wire.Outcome
+	}{
+		"a state":         {"quiet", 4, wire.Outcome{Version: 2}},
+		"a known command": {"s0", 1000, wire.Outcome{Version: 1 + 8 + 8, Replayed: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLossEnv(t)
+			config := func(cfg *Config) { l.detectLosses(cfg); cfg.WindowCount = c.window }
+			p := l.publisher()
+			early := command(c.stream, "deposit")
+			early.ID = "key-1"
+			_, stop := l.startProcessor(config)
+			l.do(p, early, amount(3))
+			l.fill(p)
+			stop()
+			l.delete(accountTopics.Snapshots)
+			l.apply()
+			l.check()
+			_, stop = l.startProcessor(config)
+			l.fill(p)
+			stop()
+			l.dir = t.TempDir()
+			l.startProcessor(config)
+			if o := l.do(p, early, amount(3)); o.Version != c.want.Version || o.Replayed != c.want.Replayed {
+				t.Errorf("version %d, replayed %v; want %d, %v", o.Version, o.Replayed, c.want.Version, c.want.Replayed)
+			}
+		})
+	}
+}
+
+// Two owners write different commands to the same page, and compaction keeps only one version. A restore detects that
+// the page is not the marker's.
+func TestOverwrittenPageIsDetected(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	write := func(id string) (page *kgo.Record, m *cqrsflowv1.CheckpointMarker) {
+		p := scratchPartition(t, 1000)
+		p.begin()
+		p.remember(commandKeyOf("s", "", id), store.Accepted{})
+		must(p.commit())
+		p.round = round{
+			window: store.EpochStart(0),
+			marker: &cqrsflowv1.CheckpointMarker{Window: &cqrsflowv1.KnownWindow{}},
+		}
+		must(p.writePage(func(r *kgo.Record) { page = r }))
+		must(p.commit())
+		return page, p.round.marker
+	}
+	ours, marker := write("one")
+	theirs, _ := write("other")
+	for page, want := range map[*kgo.Record]bool{ours: true, theirs: false} {
+		b, err := scratchPartition(t, 1000).store.NewSnapshotLoader()
+		must(err)
+		_, err = savePage(b, page, 0)
+		must(err)
+		intact, err := b.AddPages(neededPages(marker.Window))
+		must(err)
+		if intact != want {
+			t.Errorf("the pages are intact: got %v, want %v", intact, want)
+		}
+
+		must(b.Close())
+	}
+}

@@ -1,0 +1,109 @@
+package processor
+
+import (
+	"encoding/base64"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
+	benchv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
+)
+
+// Two bodies have the same digest if and only if they decode to the same message, however they are encoded.
+func TestDigestIgnoresTheEncoding(t *testing.T) {
+	var s scratch
+	of := func(m proto.Message, contentType, data string) store.Digest {
+		t.Helper()
+		if err := codec.Unmarshal(contentType, []byte(data), m); err != nil {
+			t.Fatal(err)
+		}
+
+		return s.digestOf(&wire.Command{Type: "t"}, m, []byte(data))
+	}
+	deposit := func(contentType, data string) store.Digest { return of(&benchv1.Deposit{}, contentType, data) }
+	const json, protobuf = codec.ContentTypeJSON, codec.ContentTypeProtobuf
+	for name, same := range map[string][]store.Digest{
+		"nothing": {
+			deposit(json, ""),
+			deposit(json, "{}"),
+			deposit(json, ` { "amount": 0 }`),
+			deposit(protobuf, ""),
+			deposit(protobuf, "\x08\x00"),
+		},
+		"seven": {
+			deposit(json, `{"amount":7}`),
+			deposit(json, `{"amount": "7"}`),
+			deposit(protobuf, "\x08\x07"),
+			deposit(protobuf, "\x08\x01\x08\x07"),
+		},
+		"a map": {
+			of(&structpb.Struct{}, json, `{"a":1,"b":[true],"c":null}`),
+			of(&structpb.Struct{}, json, `{"c":null, "b":[true], "a":1.0}`),
+		},
+		"a field that is not known here": {
+			deposit(protobuf, "\x08\x07\x78\x01"),
+			deposit(protobuf, "\x78\x01\x08\x07"),
+		},
+	} {
+		for i, d := range same {
+			if d != same[0] {
+				t.Errorf("%s: body %d has a different digest than the first body", name, i)
+			}
+		}
+	}
+
+	seen := map[store.Digest]int{}
+	for i, d := range []store.Digest{
+		deposit(json, ""),
+		deposit(json, `{"amount":7}`),
+		deposit(protobuf, "\x08\x07\x78\x01"),
+		deposit(protobuf, "\x08\x07\x78\x02"),
+		s.digestOf(&wire.Command{Type: "u"}, &benchv1.Deposit{}, nil),
+		s.digestOf(&wire.Command{Type: "t"}, 1, []byte("1")),
+		s.digestOf(&wire.Command{Type: "t"}, 1, []byte("1 ")),
+	} {
+		if other, ok := seen[d]; ok {
+			t.Errorf("%d and %d have the same digest", other, i)
+		}
+
+		seen[d] = i
+	}
+}
+
+func TestTheWindowOutlastsEverySignature(t *testing.T) {
+	key := ":" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
+	keys := keyring(t, "app"+key)
+	services, err := signature.ParseServices("billing"+strings.ReplaceAll(key, "a", "b")+";service=billing", keys)
+	require.NoError(t, err)
+
+	for want, cfg := range map[time.Duration]Config{
+		5 * time.Minute: {Principals: keys},
+		time.Hour:       {Principals: keys, Services: services},
+		24 * time.Hour:  {Principals: keys, Services: services, SignatureValid: 24 * time.Hour},
+	} {
+		window := cfg.limits().window
+		assert.Equal(t, want, window.MinAge)
+		assert.Equal(t, want, window.Age)
+	}
+}
+
+// A flood must not delay a copy of a record until the original has left the window.
+func TestTheAgeOfACommandCountsFromItsArrival(t *testing.T) {
+	arrival := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	attrs := kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: logAppendTime})
+	outcome := wire.Outcome{RecordedTime: arrival.Add(3 * time.Hour)}
+	outcome.Received = delayedSince(clock.Clock{}, &kgo.Record{Timestamp: arrival, Attrs: attrs}, outcome.RecordedTime)
+
+	assert.Equal(t, arrival.UnixNano(), windowTimeOf(&outcome))
+}

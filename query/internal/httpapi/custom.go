@@ -1,0 +1,46 @@
+package httpapi
+
+import (
+	"errors"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/query/internal/service"
+)
+
+// RunCustomQuery responds with the result of a custom query.
+func (h *Handler) RunCustomQuery(call *api.Call, custom service.CustomQuery) error {
+	req, err := api.QueryRequest(call)
+	if err != nil {
+		return err
+	}
+
+	args := reads.Arguments{Path: call.Vars, Params: map[string]string{}}
+	for name := range call.Params.Values {
+		args.Params[name] = call.Params.Values.Get(name)
+	}
+
+	result, err := h.service.RunCustomQuery(call.Request.Context(), req, custom, args)
+	if err != nil {
+		return customQueryError(wire.OneCategory(err))
+	}
+
+	return call.WriteTagged("", result)
+}
+
+// customQueryError turns a custom query's error about its input into a 400. The response contains the error's text,
+// because the query's author has written that text for callers.
+func customQueryError(err error) error {
+	// api.ProblemOf has more specific problems for these errors.
+	_, isFromService := errors.AsType[*reads.ArgumentError](err)
+	if isFromService || errors.Is(err, event.ErrNoTenant) {
+		return err
+	}
+	if errors.Is(err, event.ErrMalformed) || errors.Is(err, event.ErrInvalid) {
+		return api.NewProblem(api.CodeMalformed, err.Error())
+	}
+
+	return err
+}

@@ -1,0 +1,89 @@
+package httpapi
+
+import (
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/query/internal/service"
+)
+
+// GetRow is GET /v1/{aggregates}/{id}.
+func (h *Handler) GetRow(call *api.Call, list service.List) error {
+	req, err := api.QueryRequest(call)
+	if err != nil {
+		return err
+	}
+
+	row, err := h.service.Row(call.Request.Context(), req, list, call.Stream)
+	if err != nil {
+		return err
+	}
+
+	call.NoStore = list.Type.Tenanted
+	return call.WriteEncoded(api.VersionTag(row.Version), append(appendItem(nil, list, row), '\n'))
+}
+
+// ListRows is GET /v1/{aggregates}.
+func (h *Handler) ListRows(call *api.Call, list service.List) error {
+	listQuery := reads.ListQuery{
+		Where:  readConditions(list, call.Params),
+		Sort:   call.Params.Text("sort"),
+		Limit:  call.Params.Limit(),
+		Cursor: call.Params.Text("cursor"),
+		Facets: call.Params.ManyOf("facets", list.FacetNames()...),
+		Search: call.Params.Text("q"),
+		Count:  true,
+	}
+
+	req, err := api.QueryRequest(call)
+	if err != nil {
+		return err
+	}
+
+	rows, err := h.service.Rows(call.Request.Context(), req, list, listQuery)
+	if err != nil {
+		return err
+	}
+
+	page := api.StateList{Cursor: rows.Cursor, Bounded: rows.Bounded, Filling: rows.Filling}
+	// Only the first page contains the total and the facets.
+	if call.Params.Values.Get("cursor") == "" {
+		page.Total = &rows.Total
+		page.More = rows.More
+		page.Facets = facetsOf(rows.Facets)
+	}
+
+	for _, row := range rows.Items {
+		if len(row.Highlights) > 0 {
+			if page.Highlights == nil {
+				page.Highlights = map[string]map[string][]string{}
+			}
+
+			page.Highlights[row.ID] = row.Highlights
+		}
+	}
+
+	encoded, err := encodePage(list, page, rows.Items)
+	if err != nil {
+		return err
+	}
+
+	return call.WriteEncoded("", encoded)
+}
+
+// facetsOf converts the facets of a query result into the form of the API. It returns nil if there are none.
+func facetsOf(found map[string][]readstore.Facet) map[string][]api.Facet {
+	if len(found) == 0 {
+		return nil
+	}
+
+	out := map[string][]api.Facet{}
+	for name, counts := range found {
+		out[name] = make([]api.Facet, 0, len(counts))
+		for _, f := range counts {
+			out[name] = append(out[name], api.Facet{Value: f.Value, Count: f.Count})
+		}
+	}
+
+	return out
+}

@@ -1,0 +1,268 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// A live query runs the handler of the ordinary query, so the same policies and the same tenant apply. It runs again
+// when its read model has advanced, and its response is sent if it differs from the previous response (docs/adr/0025).
+// Nothing is queued, so a slow client or a busy server skips results. Package sse manages the connection and the
+// authentication.
+
+const (
+	// livePause is the minimum time between two runs.
+	livePause = 250 * time.Millisecond
+	// searchPause replaces livePause for queries that cause a refresh of a search index.
+	searchPause = time.Second
+	// liveHeartbeat is how long a stream may be silent before a heartbeat (an empty comment) is sent. With each write,
+	// the caller is authenticated again.
+	liveHeartbeat = 5 * time.Second
+)
+
+// liveQuery is a query whose client stays connected to receive new results as server-sent events.
+type liveQuery struct {
+	handler  *Handler
+	request  *api.Call
+	route    *api.Route
+	segments []string
+	w        http.ResponseWriter
+	// model is the read model that the query reads. WaitForTurn sets it.
+	model readstore.Model
+	// endTurn releases the run's turn (see service.Turns). It is nil unless the current run holds a turn.
+	endTurn func()
+	// lastHash is the hash of the last message, or nil before the first message.
+	lastHash *[sha256.Size]byte
+	// lastWrite is when the last message or heartbeat was written.
+	lastWrite time.Time
+}
+
+// ServeLive responds with a stream of server-sent events. If the first run fails, the request fails. unauthenticated is
+// the request as it was before authentication.
+func (h *Handler) ServeLive(
+	call *api.Call,
+	liveRoute *api.Route,
+	segments []string,
+	unauthenticated *http.Request,
+) (err error) {
+	if !liveRoute.Live || !h.service.HasLiveQueries() {
+		return api.NewProblem(api.CodeNotAcceptable,
+			"This cannot be a live query. Live queries are supported for lists, their items, states, a stream's "+
+				"events and commands, and custom queries.")
+	}
+
+	streamRequest := sse.Request{
+		Request: call.Request,
+		Caller:  call.Authenticated,
+		TraceID: call.Trace.TraceID,
+	}
+	if h.cfg.Authenticate != nil && !call.NoCredentials {
+		streamRequest.Authenticate = func(ctx context.Context) (principal.Principal, error) {
+			// Authenticate must see the request's original context, which does not contain the principal yet.
+			authCtx, cancel := context.WithCancel(unauthenticated.Context())
+			defer cancel()
+			// The check must still end when ctx ends.
+			defer context.AfterFunc(ctx, cancel)()
+			authenticated, err := h.cfg.Authenticate(unauthenticated.WithContext(authCtx))
+			if err != nil {
+				return principal.Principal{}, err
+			}
+
+			return principal.FromContext(authenticated), nil
+		}
+	}
+
+	rejection := h.cfg.Streams.Serve(call.Writer, streamRequest, func(ctx context.Context, w http.ResponseWriter) {
+		live := &liveQuery{handler: h, request: call, route: liveRoute, segments: segments, w: w}
+		err = live.serve(ctx)
+	})
+	if rejection != nil {
+		problem := api.NewProblem(rejection.Code, rejection.Detail)
+		if problem.Code != api.CodeInternal {
+			problem = problem.WithHeader("Retry-After", "5")
+		}
+
+		return &api.CausedProblem{Problem: problem, Cause: rejection}
+	}
+
+	return err
+}
+
+// serve sends the first result, and then each changed result until the stream ends. It returns only the error of the
+// first run. A later error is sent as an event, because the response has already begun.
+func (q *liveQuery) serve(ctx context.Context) error {
+	result, err := q.run(ctx, q.request.Request.Header.Values("Cqrs-After")...)
+	if err != nil {
+		return err
+	}
+
+	maps.Copy(q.w.Header(), result.Header())
+	q.w.Header().Del("ETag")
+	sse.Begin(q.w)
+
+	// The model was unknown before the first run, so a change may have been missed. The channel is therefore nil at
+	// first, and the second run does not wait for a change.
+	var moved <-chan struct{}
+	for {
+		if err := q.send(result.Body.Bytes()); err != nil {
+			return nil // the caller has disconnected
+		}
+
+		if err := q.waitForNextRun(ctx, moved); err != nil {
+			return nil // the stream has ended
+		}
+
+		result, moved, err = q.rerun(ctx)
+		if err != nil {
+			q.sendProblem(ctx, err)
+			return nil
+		}
+	}
+}
+
+// rerun runs the query again. moved is closed when the result may be out of date. It is nil if the result may already
+// be out of date.
+func (q *liveQuery) rerun(ctx context.Context) (result *httpwriter.Buffer, moved <-chan struct{}, err error) {
+	positions, moved := q.handler.service.Watch(readstore.Model{
+		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
+		Aggregates: q.model.Aggregates,
+	})
+	if q.model.IsIndex {
+		// The model is a search index that mirrors the rows of a list. The index shows changes only after a refresh,
+		// and a query with Cqrs-After causes that refresh.
+		result, err = q.run(ctx, wire.FormatPositions(positions))
+		if !errors.Is(err, query.ErrBehind) {
+			return result, moved, err
+		}
+
+		moved = nil // the index is behind, so use its current result and run again soon
+	}
+
+	result, err = q.run(ctx)
+	return result, moved, err
+}
+
+// run runs the ordinary query, with these values of Cqrs-After.
+func (q *liveQuery) run(ctx context.Context, after ...string) (*httpwriter.Buffer, error) {
+	defer func() {
+		if q.endTurn != nil {
+			q.endTurn()
+			q.endTurn = nil
+		}
+	}()
+	out := &httpwriter.Buffer{}
+	call := *q.request
+	call.Writer = out
+	call.Live = q
+	call.Request = call.Request.WithContext(ctx)
+	// Keep only these headers. With If-None-Match, the handler could respond with 304 and no body.
+	call.Request.Header = http.Header{"Cqrs-After": after, "Prefer": call.Request.Header["Prefer"]}
+
+	// Parse the request again, because a custom query may modify its parameters.
+	if err := q.handler.cfg.Server.Bind(&call, q.route, q.segments); err != nil {
+		return nil, err
+	}
+
+	return out, q.route.Handle(&call)
+}
+
+// WaitForTurn is called when a run is about to read a model. The first run proceeds at once. Each later run waits
+// for a turn, and writes heartbeats while it waits.
+func (q *liveQuery) WaitForTurn(ctx context.Context, m readstore.Model) (holdsTurn bool, err error) {
+	q.model = m
+	if q.lastHash == nil { // nothing has been sent yet, so this is the first run
+		return false, nil
+	}
+
+	taken := make(chan struct{})
+	go func() {
+		defer close(taken)
+		q.endTurn, err = q.handler.service.Turns().Take(ctx)
+	}()
+	for {
+		select {
+		case <-taken:
+			return err == nil, err
+		case <-q.heartbeatDue():
+			q.heartbeat()
+		}
+	}
+}
+
+// send sends a result, unless it equals the previous result.
+func (q *liveQuery) send(result []byte) error {
+	sum := sha256.Sum256(result)
+	if q.lastHash != nil && *q.lastHash == sum {
+		return nil
+	}
+
+	q.lastHash, q.lastWrite = &sum, time.Now()
+	return sse.Send(q.w, "", result)
+}
+
+// heartbeatDue returns a channel that receives a value when the next heartbeat is due.
+func (q *liveQuery) heartbeatDue() <-chan time.Time {
+	return time.After(time.Until(q.lastWrite.Add(liveHeartbeat)))
+}
+
+// heartbeat writes a heartbeat if one is due.
+func (q *liveQuery) heartbeat() {
+	if time.Since(q.lastWrite) >= liveHeartbeat {
+		q.lastWrite = time.Now()
+		_ = sse.Heartbeat(q.w) // if it fails, the context ends
+	}
+}
+
+// waitForNextRun returns when the next run is due, and writes heartbeats until then. If moved is nil, it does not wait
+// for a change of the read model.
+func (q *liveQuery) waitForNextRun(ctx context.Context, moved <-chan struct{}) error {
+	pause := livePause
+	if q.model.IsIndex {
+		pause = searchPause
+	}
+
+	_ = backoff.Sleep(ctx, pause) // the loop checks ctx
+	refresh := time.After(reads.LiveRefresh)
+	for {
+		q.heartbeat()
+		if moved == nil || ctx.Err() != nil {
+			return ctx.Err()
+		}
+
+		select {
+		case <-moved:
+			return nil
+		case <-refresh:
+			return nil
+		case <-ctx.Done():
+		case <-q.heartbeatDue():
+		}
+	}
+}
+
+// sendProblem sends the problem that the ordinary query would have returned.
+func (q *liveQuery) sendProblem(ctx context.Context, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+
+	problem := q.handler.cfg.Server.Report(q.request, err)
+	text, _ := json.Marshal(problem)     // cannot fail: a query's problem contains only strings and numbers
+	_ = sse.Send(q.w, sse.Problem, text) // fails only if the caller has disconnected
+}

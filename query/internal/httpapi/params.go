@@ -1,0 +1,85 @@
+package httpapi
+
+import (
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/query/internal/service"
+)
+
+// Arguments of api.NumberParam.
+const (
+	noMaximum = 0
+	noDefault = 0
+)
+
+// orderParam selects the order of a list of events.
+var orderParam = api.ChoiceParam("order", "Which events come first; oldest by default.", "oldest", "newest")
+
+// The query parameters of ListRelated, ListEvents and GetState.
+var (
+	RelatedParams = []api.QueryParam{
+		api.TextParam("correlation",
+			"A correlation ID, or the ID of any command. If a request has no correlation ID, the ID of its first "+
+				"command is used. Required.").AsRequired(),
+		api.LimitParam,
+		api.CursorParam,
+		orderParam,
+	}
+	EventParams = []api.QueryParam{
+		api.NumberParam("after", "Only events after this sequence.", 0, noMaximum, noDefault),
+		api.LimitParam,
+		api.TextParam("cursor",
+			"The cursor of the previous page. Unless the order is newest, it cannot be combined "+
+				"with after."),
+		orderParam,
+	}
+	StateParams = []api.QueryParam{
+		api.NumberParam("version", "The state after this many events.", 1, noMaximum, noDefault),
+		api.FormattedParam("recordedAt",
+			"The state as it was known at this time. It is built from the events that had been recorded by then.",
+			"date-time"),
+		api.FormattedParam("effectiveAt",
+			"The state at this time, according to current knowledge. It is built from the events that had happened "+
+				"by then, in the order of the stream.", "date-time"),
+	}
+)
+
+// ListParams returns the query parameters of the list.
+func ListParams(list service.List) []api.QueryParam {
+	var out []api.QueryParam
+	if len(list.SearchFields) > 0 {
+		var names []string
+		for _, field := range list.SearchFields {
+			names = append(names, "`"+field.Name+"`")
+		}
+
+		description := "Words to find in the ID, " + strings.Join(names, ", ") + ". " +
+			`All words must be found, and the best matches come first. Words "in quotes" are a phrase. ` +
+			"The last word, and any word that ends with *, matches as a prefix."
+		out = append(out, api.TextParam("q", description))
+	}
+
+	for _, field := range list.Fields {
+		for _, filter := range filterParams(field) {
+			out = append(out, filter.describe(field))
+		}
+	}
+
+	var sorts []string
+	for _, s := range list.States.Sorts() {
+		sorts = append(sorts, s, "-"+s)
+	}
+
+	if facets := list.FacetNames(); len(facets) > 0 {
+		description := "Fields whose most frequent values are counted, over all pages. " +
+			"Repeat the parameter, or separate the fields by commas."
+		out = append(out, api.ChoiceParam("facets", description, facets...).Repeated())
+	}
+
+	sortDescription := "The field to sort by. The prefix - sorts in descending order. " +
+		"The default is the best match for a search, and otherwise -" + listing.CreatedAt + "."
+	sortParam := api.ChoiceParam("sort", sortDescription, sorts...)
+	return append(out, sortParam, api.LimitParam, api.CursorParam)
+}

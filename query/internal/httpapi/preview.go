@@ -1,0 +1,91 @@
+package httpapi
+
+import (
+	"errors"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+)
+
+// Preview is GET /v1/{aggregates}/{id}/preview. It decides each command on the stream's state, and publishes nothing.
+func (h *Handler) Preview(call *api.Call) error {
+	req, err := api.QueryRequest(call)
+	if err != nil {
+		return err
+	}
+
+	snapshot, err := h.service.CurrentState(call.Request.Context(), req, call.PathStream())
+	if err != nil {
+		return err
+	}
+
+	caller := call.Aggregate.Caller(principal.FromContext(call.Request.Context()))
+	tenant, _ := call.Aggregate.Tenant(call.Request.Context()) // cannot fail: CurrentState has checked the tenant
+	list := api.PreviewList{Items: []api.Preview{}}
+	for _, commandType := range call.Aggregate.Commands {
+		if !commandType.Public || !h.service.CanSendTo(caller, commandType, tenant, call.PathStream(), snapshot.State) {
+			continue
+		}
+
+		command := wire.Command{
+			Type:      commandType.Type,
+			Tenant:    tenant,
+			Boundary:  call.Aggregate.Boundary,
+			Aggregate: call.Aggregate.Name,
+			Stream:    call.Stream,
+			Principal: caller.String(),
+			Version:   snapshot.Version,
+			Time:      h.cfg.Now().UTC(),
+		}
+		preview := api.Preview{Command: commandType.Name, Accepted: true}
+		if rejection := predictRejection(call.Aggregate, commandType, command, snapshot.State); rejection != nil {
+			preview.Accepted = false
+			preview.Code = rejection.Code
+			preview.Detail = rejection.Message
+		}
+
+		list.Items = append(list.Items, preview)
+	}
+
+	return call.WriteTagged("", list)
+}
+
+// predictRejection decides a command without sending it. The body is the example that the command was registered with,
+// or an empty object if there is no example. It returns nil if the command is not rejected, or if that body is invalid.
+// In the latter case, the decision depends on fields that only the sender can provide. It also returns nil for a
+// command with prepared fields, because the decision depends on these fields.
+func predictRejection(
+	typ *aggregates.Type,
+	commandType aggregates.Command,
+	command wire.Command,
+	state any,
+) (rejection *event.Rejection) {
+	if commandType.Prepared != "" {
+		return nil
+	}
+
+	defer func() {
+		if recover() != nil { // a panic is no rejection; the processor reports it if the command is really sent
+			rejection = nil
+		}
+	}()
+	text := commandType.Example
+	if text == "" {
+		text = "{}"
+	}
+
+	body, err := typ.Codec.DecodeCommand(commandType.Type, codec.ContentTypeJSON, []byte(text))
+	if err != nil || len(typ.Codec.ValidateCommand(body)) > 0 {
+		return nil
+	}
+
+	command.ID = "preview"
+	command.RecordedTime = command.Time
+	_, err = typ.Decide(command, body, state)
+	rejection, _ = errors.AsType[*event.Rejection](err)
+	return rejection
+}

@@ -1,0 +1,271 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+const (
+	// maxPositions limits the positions of one query.
+	maxPositions = 1024
+	// maxTenantWaits limits the queries of one tenant that are waiting for positions. Each of these queries is woken
+	// whenever a checkpoint is read, and a position that is never reached keeps a query waiting for up to
+	// reads.MaxWait.
+	maxTenantWaits = 1000
+)
+
+// ActiveRead is a query between BeginRead and End. It is not safe for concurrent use.
+type ActiveRead struct {
+	// release ends the query's context, and releases its quota.
+	release context.CancelFunc
+	// confirm is nil if the query has no positions, or has already been confirmed.
+	confirm func() error
+	// isFilling is true if the read model was not filled when the query began.
+	isFilling bool
+}
+
+// Confirm returns event.ErrUnavailable if the data that has been read may lack the request's positions, because
+// PostgreSQL has crashed. End calls it, so call it only if the data is passed on before End. Later calls return nil.
+func (r *ActiveRead) Confirm() error {
+	confirm := r.confirm
+	if confirm == nil {
+		return nil
+	}
+
+	r.confirm = nil
+	return confirm()
+}
+
+// End confirms the query, and releases its quota. err points to the query's result, which End replaces if the
+// confirmation fails. That includes errors, because "not found" can be out of date, too.
+func (r *ActiveRead) End(err *error) {
+	defer r.release()
+
+	hasFailedAnyway := errors.Is(*err, event.ErrUnavailable) || errors.Is(*err, context.Canceled) ||
+		errors.Is(*err, context.DeadlineExceeded)
+	if hasFailedAnyway {
+		return
+	}
+
+	if unconfirmed := r.Confirm(); unconfirmed != nil {
+		*err = unconfirmed
+	}
+}
+
+// BeginRead waits until a read model has reached the request's positions, and until the caller is within the quotas.
+// Read with the returned context, and call ActiveRead.End afterwards.
+//
+// BeginRead checks no permissions. Outside of this package, call CheckAllRows first.
+func (s *Service) BeginRead(
+	ctx context.Context, req reads.Request, model readstore.Model,
+) (context.Context, *ActiveRead, error) {
+	var confirm func(context.Context) error
+	if len(req.After) > 0 && s.cfg.Guard != nil {
+		confirm = s.cfg.Guard()
+	}
+
+	ctx, release, err := s.admit(ctx, req, model)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	read := &ActiveRead{release: release, isFilling: s.isFilling(model)}
+	if read.isFilling {
+		markFilling(req)
+	}
+
+	if confirm != nil {
+		read.confirm = func() error { return confirm(ctx) }
+	}
+
+	return ctx, read, nil
+}
+
+// admit does the waiting of BeginRead. It returns the query's context, and a function that releases the quota.
+func (s *Service) admit(
+	ctx context.Context, req reads.Request, model readstore.Model,
+) (context.Context, context.CancelFunc, error) {
+	reached, err := s.waitForPositions(ctx, req, model)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	holdsTurn := false
+	if req.Live != nil {
+		holdsTurn, err = req.Live.WaitForTurn(ctx, model)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+
+	if req.Observer != nil {
+		req.Observer.Reached(positionsOf(model, reached))
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, reads.ReadTimeout)
+	if s.cfg.Connections == 0 || holdsTurn || reads.IsExemptFromQuota(ctx) {
+		return ctx, cancel, nil
+	}
+
+	release, err := s.acquireQuota(ctx)
+	if err != nil {
+		cancel()
+		return nil, nil, fmt.Errorf("%w: too many concurrent queries of the caller or tenant: %w",
+			event.ErrUnavailable, err)
+	}
+
+	// AfterFunc starts a goroutine, for which the next query would have to wait. So it is left to timeouts.
+	stopAfterFunc := context.AfterFunc(ctx, release)
+	end := func() {
+		if stopAfterFunc() {
+			release()
+		}
+
+		cancel()
+	}
+
+	// A nested read must not wait for the slots that this read holds.
+	return reads.WithoutQuota(ctx), end, nil
+}
+
+// positionsOf returns the positions in the logs that a read model reads.
+func positionsOf(model readstore.Model, positions []event.Position) []event.Position {
+	return slices.DeleteFunc(slices.Clone(positions), func(position event.Position) bool {
+		return len(model.Aggregates) > 0 && !slices.Contains(model.Aggregates, position.Aggregate)
+	})
+}
+
+// waitForPositions waits until a read model has reached the request's positions, and returns its current positions.
+//
+// If the tenant has too many waiting queries, the query waits only for reads.MinWait. The query is not rejected,
+// because one user with many waiting queries could then make the reads of a whole tenant fail. Live queries have
+// separate limits, and the application's reads have no limits.
+func (s *Service) waitForPositions(
+	ctx context.Context, req reads.Request, model readstore.Model,
+) ([]event.Position, error) {
+	if err := s.checkPositions(req.After); err != nil {
+		return nil, err
+	}
+
+	progress := s.cfg.Progress[model.Name]
+	if progress == nil {
+		return nil, fmt.Errorf("no progress of read model %s is configured", model.Name)
+	}
+
+	if tracker, ok := progress.(readstore.Tracker); ok && len(req.After) == 0 { // Most queries need no timer.
+		if applied, isKnown := tracker.Applied(); isKnown && !s.isFilling(model) {
+			return applied, nil
+		}
+	}
+
+	timeout := min(cmp.Or(req.Timeout, reads.DefaultWait), reads.MaxWait)
+	tenant := principal.Tenant(ctx)
+	isCounted := tenant != "" && len(req.After) > 0 && req.Live == nil && !reads.IsExemptFromQuota(ctx)
+	if isCounted {
+		// Anonymous callers can select any tenant, so they are counted together, and apart from the tenant's users.
+		if principal.FromContext(ctx).Kind == principal.Anonymous {
+			tenant = ""
+		}
+
+		waiting := s.waits.add(tenant, 1)
+		defer s.waits.add(tenant, -1)
+		if waiting > maxTenantWaits {
+			timeout = reads.MinWait
+		}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	reached, err := progress.Wait(ctx, req.After)
+	if err != nil || req.Observer != nil {
+		return reached, err
+	}
+
+	return reached, s.awaitFilled(ctx, model)
+}
+
+func (s *Service) isFilling(model readstore.Model) bool {
+	return s.cfg.IsFilling != nil && s.cfg.IsFilling(model)
+}
+
+// awaitFilled is for callers that cannot be told that a result is incomplete.
+func (s *Service) awaitFilled(ctx context.Context, model readstore.Model) error {
+	const pollInterval = 50 * time.Millisecond
+	for s.isFilling(model) {
+		err := backoff.Sleep(ctx, pollInterval)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return fmt.Errorf("%w: the read model %s is still being filled", query.ErrBehind, model.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// checkPositions rejects positions that can never be reached, because waiting for them would only time out.
+func (s *Service) checkPositions(positions []event.Position) error {
+	if len(positions) > maxPositions {
+		return invalidArgument(argumentAfter, "it has %d positions; at most %d are allowed",
+			len(positions), maxPositions)
+	}
+
+	for _, position := range positions {
+		isKnownLog := slices.ContainsFunc(s.cfg.Aggregates, func(typ *aggregates.Type) bool {
+			return typ.Log() == position.Aggregate
+		})
+		if !isKnownLog {
+			return invalidArgument(argumentAfter, "there is no aggregate type %s", reads.Quote(position.Aggregate))
+		}
+		if position.Partition < 0 || position.Offset < 0 {
+			return invalidArgument(argumentAfter, "a position has a negative partition or offset")
+		}
+		if s.cfg.Partitions == nil {
+			continue
+		}
+
+		if count := s.cfg.Partitions(position.Aggregate); position.Partition >= count {
+			return invalidArgument(argumentAfter, "%s has no partition %d; there are %d, numbered from 0",
+				position.Aggregate, position.Partition, count)
+		}
+	}
+
+	return nil
+}
+
+// tenantWaits counts the waiting queries of each tenant. The zero value is valid. It is safe for concurrent use.
+type tenantWaits struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+// add changes a tenant's count by delta, and returns the new count.
+func (w *tenantWaits) add(tenant string, delta int) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.counts == nil {
+		w.counts = map[string]int{}
+	}
+
+	count := w.counts[tenant] + delta
+	w.counts[tenant] = count
+	if count == 0 {
+		delete(w.counts, tenant)
+	}
+
+	return count
+}
