@@ -22,7 +22,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -156,9 +156,9 @@ func (r *running) await(text string) {
 	}
 }
 
-func (r *running) file() *devfile.File {
+func (r *running) file() *datadir.DevFile {
 	r.t.Helper()
-	f, err := devfile.Find(r.dir)
+	f, err := datadir.FindDevFile(r.dir)
 	if err != nil || f == nil {
 		r.t.Fatalf("dev.json: %+v, %v", f, err)
 	}
@@ -376,7 +376,7 @@ func TestDev(t *testing.T) {
 		t.Fatalf("dev ended with %d\n%s", code, d.stderr)
 	}
 
-	if f, err := devfile.Find(dir); f != nil || err != nil {
+	if f, err := datadir.FindDevFile(dir); f != nil || err != nil {
 		t.Errorf("dev.json was left: %+v, %v", f, err)
 	}
 
@@ -545,7 +545,11 @@ func TestDevRecovers(t *testing.T) {
 	}
 
 	d = startDev(t, dir)
-	poll.Within(t, time.Minute, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
+	poll.Within(t, time.Minute, "dev runs", func() bool {
+		f, err := datadir.FindDevFile(dir)
+		return err == nil &&
+			f != nil
+	})
 	poll.Within(t, time.Minute, "the processor serves", func() bool {
 		return strings.HasSuffix(readyz("command"), " partitions")
 	})

@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/cli/internal/doctor"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -34,7 +34,8 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 	}
 
 	// Other subcommands use a running dev if they have no settings, so a user may expect that here, too.
-	if runningDev, _ := devfile.Find(settings.General.Data); runningDev != nil && !settings.Has("kafka.brokers") {
+	if runningDev, _ := datadir.FindDevFile(settings.General.Data); runningDev != nil &&
+		!settings.Has("kafka.brokers") {
 		fmt.Fprintf(env.Stderr, "%s: doctor checks the settings for real servers, and ignores the running dev; "+
 			"`ready` and `smoke` check dev.\n", env.Name())
 	}

@@ -37,7 +37,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -255,7 +255,7 @@ func startDepot(t *testing.T, parts []cqrsflow.Part) depotSystem {
 	defer cancel()
 	require.NoError(t, app.Ready(ctx), "the application becomes ready without the registry")
 
-	servers, err := devfile.Find(cfg.DataDir)
+	servers, err := datadir.FindDevFile(cfg.DataDir)
 	require.NoError(t, err)
 	return depotSystem{t: t, app: app.Privileged(), broker: servers.Kafka, ops: servers.Ops, token: servers.Token}
 }

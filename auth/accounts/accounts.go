@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
@@ -65,7 +65,7 @@ func (c Config) Part() cqrsflow.Part {
 		Consumers: func(_ *program.Program, s *config.Settings) []consumerserver.Definition {
 			return []consumerserver.Definition{
 				{
-					Projection:   erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}),
+					Projection:   erasures.Projection(pg.Names{Prefix: s.General.Prefix}),
 					Kind:         contract.Projection,
 					Unverifiable: true,
 				},

@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // doctor checks the schema of the accounts.
@@ -32,7 +32,7 @@ func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) 
 		return diagnosis, err
 	}
 	defer func() { _ = conn.Close(ctx) }()
-	names := pgschema.Names{Prefix: settings.General.Prefix}
+	names := pg.Names{Prefix: settings.General.Prefix}
 	_, exists, err := names.Note(ctx, conn, names.Accounts())
 	if err != nil {
 		return diagnosis, err

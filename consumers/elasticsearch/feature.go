@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
@@ -59,7 +59,7 @@ func customIndexes(p *program.Program, client *elastic.Client) (indexes []mirror
 type searcher struct {
 	client *elastic.Client
 	// db is the database of the read models.
-	db      pgschema.DB
+	db      pg.DB
 	indexes []mirror.Index
 }
 
@@ -123,7 +123,7 @@ func open(ctx context.Context, prog *program.Program, env *process.Env) (program
 	env.Group.Defer("Elasticsearch connections", client.Close)
 
 	indexes := allIndexes(prog, client)
-	extension.Searcher = func(db pgschema.DB) reads.Searcher {
+	extension.Searcher = func(db pg.DB) reads.Searcher {
 		return searcher{client: client, db: db, indexes: indexes}
 	}
 	extension.Sinks = map[string]consumerserver.Sink{}

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -159,7 +159,7 @@ func open(t testing.TB, url string) *Side {
 }
 
 // Pool returns the connection pool of the database.
-func (s *Side) Pool() pgschema.DB { return s.store.Pool() }
+func (s *Side) Pool() pg.DB { return s.store.Pool() }
 
 // key returns the key of a session in Side.sessions.
 func key(projection, aggregate string, source readmodel.Source) string {

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -52,7 +52,7 @@ func newSupervisor(ctx context.Context, states *consumerstate.Topic, log *slog.L
 
 // pauseGate runs one consumer unless it is paused.
 type pauseGate struct {
-	suspend.Switch
+	lifecycle.Switch
 	consumer admin.Consumer
 	report   func() admin.Report
 	// awaitsConfirmation is true if a loss has paused the consumer, and no operator.

@@ -23,8 +23,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/embedded/internal/edits"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
@@ -268,7 +268,7 @@ func startOfflineKafka(ctx context.Context, cfg *config.Settings, log *slog.Logg
 	}
 
 	broker, err := kafkaserver.Start(ctx, kafkaserver.Config{Listener: port, DataDir: dir, Logger: log})
-	if errors.Is(err, dirlock.ErrLocked) {
+	if errors.Is(err, safefile.ErrLocked) {
 		return nil, fmt.Errorf("%w: %w: stop dev first", event.ErrConfig, err)
 	}
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keyscan"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/progress"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
@@ -27,7 +26,7 @@ type declareLostCmd struct {
 
 // lostKeys is the output of declareLostCmd.
 type lostKeys struct {
-	keyscan.Result
+	keystore.ScanResult
 	// Declared is the number of keys that the command has recorded as lost.
 	Declared int64 `json:"declared"`
 }
@@ -46,7 +45,7 @@ func (c *declareLostCmd) Run(env *subcommand.Env) error {
 			return explainCancellation(err)
 		}
 
-		result := lostKeys{Result: found}
+		result := lostKeys{ScanResult: found}
 		if c.Confirm != 0 {
 			if result.Declared, err = c.declare(env, settings, store, found); err != nil {
 				return explainCancellation(err)
@@ -70,25 +69,25 @@ func (c *declareLostCmd) Run(env *subcommand.Env) error {
 // find returns the keys that the flags select. If the number in --confirm is right, the result lists all missing keys.
 func (c *declareLostCmd) find(
 	env *subcommand.Env, settings *config.Settings, store *keystore.Store,
-) (keyscan.Result, error) {
+) (keystore.ScanResult, error) {
 	if c.WrappingKey != "" {
 		count, listed, err := store.FindWrappedBy(env.Ctx, c.WrappingKey, int64(c.Show))
-		return keyscan.Result{Needed: count, Missing: count, Listed: listed}, err
+		return keystore.ScanResult{Needed: count, Missing: count, Listed: listed}, err
 	}
 
 	if err := settings.RequireKeys("personal-data declare-lost", "kafka.brokers"); err != nil {
-		return keyscan.Result{}, subcommand.UsageError{Err: err}
+		return keystore.ScanResult{}, subcommand.UsageError{Err: err}
 	}
 
 	client, err := subcommand.Kafka(settings)
 	if err != nil {
-		return keyscan.Result{}, err
+		return keystore.ScanResult{}, err
 	}
 	defer client.Close()
 
 	bar := progress.New(env.Stderr).Bar("reading the log", 0)
 	defer bar.Abandon()
-	found, err := keyscan.Run(env.Ctx, keyscan.Config{
+	found, err := keystore.Scan(env.Ctx, keystore.ScanConfig{
 		Client:      client,
 		Prefix:      settings.General.Prefix,
 		Logs:        env.Program.Logs, // an aggregate without marks may have had them in the past
@@ -97,7 +96,7 @@ func (c *declareLostCmd) find(
 		Progress:    bar.Set,
 	})
 	if err != nil {
-		return keyscan.Result{}, err
+		return keystore.ScanResult{}, err
 	}
 
 	bar.Done()
@@ -106,7 +105,7 @@ func (c *declareLostCmd) find(
 
 // declare checks the confirmation, and records the keys as lost.
 func (c *declareLostCmd) declare(
-	env *subcommand.Env, settings *config.Settings, store *keystore.Store, found keyscan.Result,
+	env *subcommand.Env, settings *config.Settings, store *keystore.Store, found keystore.ScanResult,
 ) (int64, error) {
 	switch {
 	case c.Confirm != found.Missing:

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 const (
@@ -82,7 +82,7 @@ func (r keyRecovery) Run(ctx context.Context) error {
 
 // recoverMissing searches the topic from its end, in growing spans, and returns the number of keys that remain missing.
 func (r keyRecovery) recoverMissing(ctx context.Context) (remaining int64, err error) {
-	incarnation, err := pgschema.Incarnation(ctx, r.Index.DB)
+	incarnation, err := pg.Incarnation(ctx, r.Index.DB)
 	if err != nil {
 		return 0, err
 	}
@@ -168,7 +168,7 @@ func (r keyRecovery) importMissing(
 	}
 
 	err = r.Keys.InTransaction(ctx, func(tx pgx.Tx) error {
-		current, err := pgschema.Incarnation(ctx, tx)
+		current, err := pg.Incarnation(ctx, tx)
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keyscan"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
@@ -106,7 +105,7 @@ func checkRecentEvents(
 	defer client.Close()
 
 	hasNoMarks := func(t *aggregates.Type) bool { return !t.Personal }
-	found, err := keyscan.Run(ctx, keyscan.Config{
+	found, err := keystore.Scan(ctx, keystore.ScanConfig{
 		Client:      client,
 		Prefix:      settings.General.Prefix,
 		Logs:        slices.DeleteFunc(slices.Clone(prog.Logs), hasNoMarks),

@@ -26,7 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/erasure"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -217,7 +217,7 @@ func TestErase(t *testing.T) {
 		require.NoError(t, err)
 		tx, err := pool.Begin(ctx)
 		require.NoError(t, err)
-		destroyed, err := erasure.ApplyAgain(ctx, tx, pgschema.Names{})
+		destroyed, err := erasure.ApplyAgain(ctx, tx, pg.Names{})
 		assert.NoError(t, err)
 		require.NoError(t, tx.Commit(ctx))
 

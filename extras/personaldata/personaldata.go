@@ -24,7 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -92,8 +92,8 @@ func checkSettings(settings *config.Settings, local bool) error {
 }
 
 // namesOf returns the names of the system's schemas in PostgreSQL.
-func namesOf(settings *config.Settings) pgschema.Names {
-	return pgschema.Names{Prefix: settings.General.Prefix}
+func namesOf(settings *config.Settings) pg.Names {
+	return pg.Names{Prefix: settings.General.Prefix}
 }
 
 // openStore returns the key store that the settings describe. It does not connect.

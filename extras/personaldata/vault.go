@@ -5,14 +5,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // vault implements program.Vault.
 type vault struct {
 	*keystore.Store
-	names pgschema.Names
+	names pg.Names
 }
 
 func (v vault) LostErasures(ctx context.Context) (personal.Erasures, error) {

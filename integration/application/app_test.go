@@ -37,7 +37,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/console"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/gateway"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -251,7 +251,7 @@ func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
 		return err == nil && strings.Contains(fmt.Sprint(all), "cqrsflow_command_outcomes_total")
 	})
 
-	f, err := devfile.Find(c.DataDir)
+	f, err := datadir.FindDevFile(c.DataDir)
 	if f == nil {
 		t.Fatal("the command line does not find it:", err)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/console"
 	"github.com/cqrsflow/cqrsflow/gateway"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -82,7 +82,7 @@ func TestMetadata(t *testing.T) {
 			require.Contains(t, page, "city: Köln", path)
 		}
 
-		servers, err := devfile.Find(cfg.DataDir)
+		servers, err := datadir.FindDevFile(cfg.DataDir)
 		require.NoError(t, err)
 		db, err := pgx.Connect(t.Context(), servers.Postgres)
 		require.NoError(t, err)

@@ -30,7 +30,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/extras/console"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
@@ -48,7 +48,7 @@ import (
 type depot struct {
 	app     *cqrsflow.App
 	parcels *producer.Client[*freightv1.Parcel]
-	servers *devfile.File
+	servers *datadir.DevFile
 	// price is the price that quote fills in.
 	price atomic.Int32
 }
@@ -91,7 +91,7 @@ func runDepot(t *testing.T, policyMode string) *depot {
 	var err error
 	d.parcels, err = cqrsflow.Client(d.app, freight.Aggregate)
 	require.NoError(t, err)
-	d.servers, err = devfile.Find(cfg.DataDir)
+	d.servers, err = datadir.FindDevFile(cfg.DataDir)
 	require.NoError(t, err)
 	return d
 }

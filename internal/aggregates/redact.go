@@ -1,7 +1,7 @@
 package aggregates
 
 import (
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
@@ -18,5 +18,5 @@ func (t *Type) Redact(err error) error {
 
 type redactedError struct{ err error }
 
-func (r *redactedError) Error() string { return redact.Text(personal.Redact(r.err.Error())) }
+func (r *redactedError) Error() string { return usercode.Redact(personal.Redact(r.err.Error())) }
 func (r *redactedError) Unwrap() error { return r.err }

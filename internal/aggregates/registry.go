@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -162,13 +162,13 @@ func (u Upcaster) call(m proto.Message, at time.Time) (next proto.Message, err e
 	defer func() {
 		if reason := recover(); reason != nil {
 			next = nil
-			err = fmt.Errorf("the upcaster panicked: %s", redact.Panic(reason))
+			err = fmt.Errorf("the upcaster panicked: %s", usercode.RedactPanic(reason))
 		}
 	}()
 
 	next, err = u(m, at)
 	if err != nil && personal.MarksOf(m.ProtoReflect().Descriptor()) != nil { // every reader logs this error
-		err = redact.Error(err)
+		err = usercode.RedactError(err)
 	}
 
 	return next, err

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -19,7 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -152,7 +151,7 @@ func (a *App) afterStart(ctx context.Context, system *System) error {
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	system := a.run.system.Load()
 	if system == nil {
-		httpproblem.Unavailable("The service has not started yet.").Write(w, r, httptrace.Of(r.Header).TraceID)
+		httpserver.Unavailable("The service has not started yet.").Write(w, r, httpserver.TraceOf(r.Header).TraceID)
 		return
 	}
 

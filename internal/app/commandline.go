@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
@@ -39,7 +39,7 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producer
 	env := &process.Env{Host: host, Authorization: process.Authorization{CommandKeys: cfg.Keys}}
 
 	senders := a.newSenders(env, func(context.Context) (*producerserver.Publisher, error) { return cfg.Publisher, nil })
-	database := sync.OnceValues(func() (pgschema.DB, error) { return connectDatabase(ctx, host) })
+	database := sync.OnceValues(func() (pg.DB, error) { return connectDatabase(ctx, host) })
 	queries := sync.OnceValues(func() (*queryserver.Service, error) {
 		pool, err := database()
 		if err != nil {
@@ -61,14 +61,14 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producer
 }
 
 // connectDatabase returns the database of the read models for a process without roles. It changes nothing in it.
-func connectDatabase(ctx context.Context, host *process.Host) (pgschema.DB, error) {
+func connectDatabase(ctx context.Context, host *process.Host) (pg.DB, error) {
 	if err := host.Settings.RequireKeys("a query in cqrsflow.Prepare", "postgres.url"); err != nil {
-		return pgschema.DB{}, err
+		return pg.DB{}, err
 	}
 
 	store, err := consumerserver.OpenStore(ctx, host.Settings, host.Log)
 	if err != nil {
-		return pgschema.DB{}, err
+		return pg.DB{}, err
 	}
 
 	host.Group.Defer("PostgreSQL connections", store.Close)

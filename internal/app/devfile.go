@@ -4,13 +4,12 @@ import (
 	"os"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 )
 
 // DevFile returns the addresses and secrets that the command line needs to use a Local process and its servers.
-func (s *System) DevFile() devfile.File {
+func (s *System) DevFile() datadir.DevFile {
 	settings := s.Settings
 	secrets := map[string]string{}
 	for _, feature := range s.Program.Features {
@@ -19,7 +18,7 @@ func (s *System) DevFile() devfile.File {
 		}
 	}
 
-	return devfile.File{
+	return datadir.DevFile{
 		PID:           os.Getpid(),
 		Server:        s.URL,
 		Ops:           s.opsURL,
@@ -37,15 +36,18 @@ func (s *System) DevFile() devfile.File {
 // also keeps that file, the secrets and the data of the process out of Git.
 func (s *System) writeDevFile() error {
 	dir := s.Settings.General.Data
-	private := []string{devfile.Name, datadir.Secrets, datadir.Outbox, datadir.Kafka, datadir.Postgres, datadir.Stores}
-	if err := gitignore.Entries(dir, private...); err != nil {
+	private := []string{
+		datadir.DevFileName, datadir.Secrets, datadir.Outbox, datadir.Kafka, datadir.Postgres,
+		datadir.Stores,
+	}
+	if err := safefile.GitIgnore(dir, private...); err != nil {
 		return err
 	}
 
-	if err := devfile.Write(dir, s.DevFile()); err != nil {
+	if err := datadir.WriteDevFile(dir, s.DevFile()); err != nil {
 		return err
 	}
 
-	s.Group.OnClose(devfile.Name, func() error { return devfile.Remove(dir) })
+	s.Group.OnClose(datadir.DevFileName, func() error { return datadir.RemoveDevFile(dir) })
 	return nil
 }

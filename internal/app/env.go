@@ -10,14 +10,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
@@ -55,7 +53,7 @@ func (a *App) newHost(group *lifecycle.Group) (*process.Host, error) {
 	group.OnClose("data directory", lock.Release)
 
 	// A killed process may have left its addresses in this file, and the command line would try to use them.
-	return host, devfile.Remove(a.settings.General.Data)
+	return host, datadir.RemoveDevFile(a.settings.General.Data)
 }
 
 // newEnv creates the components that all roles share, and serves the operations port. The addresses of the servers must
@@ -69,7 +67,7 @@ func (a *App) newEnv(
 	}
 
 	if watchesServers(host) {
-		settings.Postgres.Connections = new(pgschema.Connections)
+		settings.Postgres.Connections = new(pg.Connections)
 	}
 
 	opsAddr := ports.ops.Addr().String()
@@ -107,8 +105,8 @@ func (a *App) newEnv(
 		Client:           client,
 		Members:          members,
 		Self:             self,
-		Isolated:         new(suspend.Switch),
-		Failover:         new(suspend.Switch),
+		Isolated:         new(lifecycle.Switch),
+		Failover:         new(lifecycle.Switch),
 		Authorization:    authorization,
 	}
 	if err := env.Register(measured.collectors()...); err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -17,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -145,7 +144,7 @@ func (rt router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	if rt.api == nil {
-		httpproblem.NotFound("There is nothing at this path.").Write(w, r, httptrace.Of(r.Header).TraceID)
+		httpserver.NotFound("There is nothing at this path.").Write(w, r, httpserver.TraceOf(r.Header).TraceID)
 		return
 	}
 

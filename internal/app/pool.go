@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
@@ -40,7 +40,7 @@ func openCustomPool(host *process.Host) (*pgxpool.Pool, error) {
 		return nil, err
 	}
 
-	pgschema.ReleaseIdle(cfg)
+	pg.ReleaseIdle(cfg)
 	pool, err := pgxpool.NewWithConfig(context.Background(), cfg)
 	if err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -21,10 +21,10 @@ import (
 )
 
 // databaseOf returns a function that returns the database of the read models. It fails if store is nil.
-func databaseOf(env *process.Env, store *consumerserver.Store) func() (pgschema.DB, error) {
-	return func() (pgschema.DB, error) {
+func databaseOf(env *process.Env, store *consumerserver.Store) func() (pg.DB, error) {
+	return func() (pg.DB, error) {
 		if store == nil {
-			return pgschema.DB{}, fmt.Errorf("%w: queries need the role api or project in this process: see %s",
+			return pg.DB{}, fmt.Errorf("%w: queries need the role api or project in this process: see %s",
 				event.ErrConfig, env.Settings.Name("roles"))
 		}
 
@@ -37,7 +37,7 @@ func databaseOf(env *process.Env, store *consumerserver.Store) func() (pgschema.
 func (a *App) lazyQueries(
 	ctx context.Context,
 	env *process.Env,
-	database func() (pgschema.DB, error),
+	database func() (pg.DB, error),
 	features *features,
 	searcher reads.Searcher,
 	publisher producerserver.PublisherFunc,
@@ -66,7 +66,7 @@ func (a *App) lazyQueries(
 }
 
 // queryConfig returns the configuration of the query service, without the additions of features and of the role "api".
-func (a *App) queryConfig(env *process.Env, pool pgschema.DB, cipher personal.Cipher) queryserver.Config {
+func (a *App) queryConfig(env *process.Env, pool pg.DB, cipher personal.Cipher) queryserver.Config {
 	return queryserver.Config{
 		Aggregates: a.program.Open(),
 		Lists:      a.program.Lists,

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -69,6 +69,6 @@ func isTemporary(err error) bool {
 	case errors.Is(err, event.ErrConfig):
 		return false
 	default:
-		return pgerror.Unreachable(err) || pgerror.Transient(pgerror.Code(err))
+		return pg.IsUnreachable(err) || pg.IsTransient(pg.SQLState(err))
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
@@ -35,7 +35,7 @@ type System struct {
 	finishers []func(context.Context) ([]string, error)
 
 	// database returns the database that queries read.
-	database func() (pgschema.DB, error)
+	database func() (pg.DB, error)
 	// customPool returns the pool for the application's code.
 	customPool func() (*pgxpool.Pool, error)
 	// schemaRegistry is nil in a program without registry.Part.

@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 )
 
@@ -69,7 +68,7 @@ func (s *workerLoop) run(ctx context.Context) {
 	for attempt := 0; ; attempt++ {
 		s.setStatus("running")
 		began := time.Now()
-		err := redact.Error(usercode.Catch(func() error { return s.worker.Run(ctx) }))
+		err := usercode.RedactError(usercode.Catch(func() error { return s.worker.Run(ctx) }))
 		if err == nil || errors.Is(err, ctx.Err()) {
 			s.setStatus("finished")
 			return

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Settings contains the settings of the core, grouped in sections. Of returns the section of a feature. Load creates
@@ -111,7 +111,7 @@ type Postgres struct {
 	// CustomPool is the application's pool configuration. If set, it replaces URL.
 	CustomPool *pgxpool.Config
 	// Connections tracks the connections of a running process. It is nil for subcommands and embedded servers.
-	Connections *pgschema.Connections
+	Connections *pg.Connections
 	URL         string `key:"postgres.url" flag:"postgres-url" secret:"true" format:"postgres" help:"Connection URL, such as postgres://user:password@host:5432/cqrsflow?sslmode=verify-full. Its parameter pool_max_conns, 16 by default, limits the connections of this process. The URL may point to a pooler such as PgBouncer."`
 	DirectURL   string `key:"postgres.direct_url" secret:"true" format:"postgres" help:"URL of the same database that bypasses the pooler. The api role uses it for one connection that listens for notifications of new rows. If unset, the role polls while callers wait."`
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -24,8 +24,8 @@ type System struct {
 	Kafka  []kgo.Opt
 	// Pool is the connection to PostgreSQL of a running process. If it is nil, consumers connect to Database. Both are
 	// nil if the settings lack PostgreSQL.
-	Pool     *pgschema.DB
-	Database *pgschema.Database
+	Pool     *pg.DB
+	Database *pg.Database
 	// LogIDs contains the topic ID that valid checkpoints have, by partition (topology.Recovery.LogID). In a partition
 	// without an entry, all checkpoints are valid.
 	LogIDs map[event.Position][16]byte

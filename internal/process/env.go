@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
@@ -39,9 +39,9 @@ type Env struct {
 	// Self identifies this process in its consumer groups.
 	Self deadmembers.Process
 	// Isolated suspends work while this process is cut off from a server that other processes reach.
-	Isolated *suspend.Switch
+	Isolated *lifecycle.Switch
 	// Failover restarts work that keeps data from PostgreSQL in memory.
-	Failover *suspend.Switch
+	Failover *lifecycle.Switch
 
 	Authorization
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
@@ -54,9 +54,9 @@ type Config struct {
 	Queries []Query
 
 	// Pool connects to the PostgreSQL with the read models. Required.
-	Pool pgschema.DB
+	Pool pg.DB
 	// Direct is that of readstore.WaiterConfig.
-	Direct pgschema.Database
+	Direct pg.Database
 	// Searcher replaces PostgreSQL's full-text search. If it is nil, queries of Indexes fail.
 	Searcher reads.Searcher
 	// Cipher decrypts personal fields. It is nil in a program without personal data.

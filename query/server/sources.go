@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
@@ -103,7 +103,7 @@ func (disabledIndex) Wait(context.Context, []event.Position) ([]event.Position, 
 func (disabledIndex) Bind(context.Context, string) (context.Context, error) { return nil, errIndexOff }
 
 // bind connects the query with the search index that it reads or, if index is nil, with PostgreSQL.
-func (q Query) bind(pool pgschema.DB, index reads.SearchIndex) CustomQuery {
+func (q Query) bind(pool pg.DB, index reads.SearchIndex) CustomQuery {
 	handle := func(ctx context.Context, r *query.Request) (any, error) {
 		if index == nil {
 			return q.Run(ctx, pool, r)

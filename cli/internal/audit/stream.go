@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
@@ -36,7 +36,7 @@ func (r *StreamReport) addDifference(id, format string, args ...any) {
 func Stream(
 	ctx context.Context,
 	source Log,
-	pool pgschema.DB,
+	pool pg.DB,
 	aggregate *aggregates.Type,
 	address event.Address,
 ) (*StreamReport, error) {

@@ -22,8 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -300,7 +299,7 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 	}
 	defer func() { _ = conn.Close(ctx) }()
 
-	names := pgschema.Names{Prefix: c.settings.General.Prefix}
+	names := pg.Names{Prefix: c.settings.General.Prefix}
 	schemas := []string{names.Views(), names.Meta()}
 	for _, consumer := range c.program.StoredNames(c.settings) {
 		schemas = append(schemas, names.Version(consumer, 1))
@@ -331,7 +330,7 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 		}
 
 		_ = direct.Close(ctx)
-	case pgschema.Pooled(conn) && deployment.HasRole(c.settings, config.RoleAPI):
+	case pg.Pooled(conn) && deployment.HasRole(c.settings, config.RoleAPI):
 		diagnosis.addNote(fmt.Sprintf("the URL leads to a pooler, which works; with %s, callers that wait for a "+
 			"read model "+
 			"get their response sooner", c.settings.Name("postgres.direct_url")))
@@ -352,7 +351,7 @@ func (c *checker) checkDatabaseOwner(ctx context.Context) error {
 		TopicIDs: c.topicIDs,
 	}
 	err := owner.Run(ctx, c.store)
-	if pgerror.Missing(pgerror.Code(err)) { // The tables do not exist before the first start.
+	if pg.IsMissing(pg.SQLState(err)) { // The tables do not exist before the first start.
 		return nil
 	}
 

@@ -17,11 +17,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
-func namesOf(settings *config.Settings) pgschema.Names {
-	return pgschema.Names{Prefix: settings.General.Prefix}
+func namesOf(settings *config.Settings) pg.Names {
+	return pg.Names{Prefix: settings.General.Prefix}
 }
 
 // save implements program.Backup.Save.

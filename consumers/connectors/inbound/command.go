@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -82,7 +82,7 @@ func (c *produceCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	dev, err := devfile.Find(settings.General.Data)
+	dev, err := datadir.FindDevFile(settings.General.Data)
 	if err != nil {
 		return fmt.Errorf("look for a running dev: %w", err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -89,5 +89,5 @@ func newInspector(system program.BackupSystem, pool *pgxpool.Pool, spec Spec) *e
 }
 
 func storeIn(pool *pgxpool.Pool, settings *config.Settings, spec Spec) *store.Store {
-	return store.New(pgschema.DB{Pool: pool, Names: namesOf(settings)}, spec.Name)
+	return store.New(pg.DB{Pool: pool, Names: namesOf(settings)}, spec.Name)
 }

@@ -13,8 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgcopy"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -199,7 +198,7 @@ func appendRows(
 	count int,
 	fill func(i int, row []any) error,
 ) error {
-	err := pgcopy.Copy(ctx, tx, table, columns, func(rows *pgcopy.Writer) error {
+	err := pg.Copy(ctx, tx, table, columns, func(rows *pg.CopyWriter) error {
 		row := make([]any, len(columns))
 		for i := range count {
 			if err := fill(i, row); err != nil {
@@ -215,7 +214,7 @@ func appendRows(
 	})
 
 	const uniqueViolation = "23505"
-	if pgerror.Code(err) == uniqueViolation {
+	if pg.SQLState(err) == uniqueViolation {
 		return fmt.Errorf("%w: append to history %s: the log repeats rows that are already there: %w",
 			event.ErrCorrupt, table, err)
 	}

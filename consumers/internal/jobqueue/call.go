@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
@@ -96,7 +95,7 @@ func (d *Dispatcher) observeOutage(after jobs.Row, ended callResult) {
 	if hasNoLimit {
 		// Problems are logged, so they must not quote personal data.
 		err := fmt.Errorf("the job %s waits without a limit, while others go on: %w",
-			d.cfg.Shard.idOf(&after), redact.Error(result.Err))
+			d.cfg.Shard.idOf(&after), usercode.RedactError(result.Err))
 		d.outage.Store(&outage{
 			input: after.Input, err: err, until: after.RetryAt.Add(2 * stepTimeout),
 			hangs: ended.hangs,

@@ -12,13 +12,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Queue is the table of jobs of one system. It is safe for concurrent use. Unless a method says otherwise, its errors
 // wrap event.ErrUnavailable.
 type Queue struct {
-	db         pgschema.DB
+	db         pg.DB
 	operations *operations.Log
 	timeAt     func(time.Time) time.Time
 	// skew is how far PostgreSQL's clock is ahead of this machine's.
@@ -31,7 +31,7 @@ type Queue struct {
 }
 
 // New returns a Queue. timeAt converts a time of PostgreSQL's clock to the application's time, which tests can advance.
-func New(db pgschema.DB, log *operations.Log, timeAt func(time.Time) time.Time) *Queue {
+func New(db pg.DB, log *operations.Log, timeAt func(time.Time) time.Time) *Queue {
 	q := &Queue{db: WithIndexScans(db), operations: log, timeAt: timeAt}
 	q.lifetime, q.cancel = context.WithCancel(context.Background())
 	return q
@@ -39,7 +39,7 @@ func New(db pgschema.DB, log *operations.Log, timeAt func(time.Time) time.Time) 
 
 // WithIndexScans returns a database whose transactions suit the statements of this package. The table is usually empty,
 // and then grows within seconds. A plan from the time when it was empty would scan it for each job.
-func WithIndexScans(db pgschema.DB) pgschema.DB {
+func WithIndexScans(db pg.DB) pg.DB {
 	db.Local += "; SET LOCAL enable_seqscan = off; SET LOCAL jit = off"
 	return db
 }
@@ -62,7 +62,7 @@ func (q *Queue) Ledger(ctx context.Context) (*jobs.Ledger, error) {
 }
 
 // Send runs statements in one transaction. db should be a result of WithIndexScans.
-func Send(ctx context.Context, db pgschema.DB, statements *pgx.Batch) error {
+func Send(ctx context.Context, db pg.DB, statements *pgx.Batch) error {
 	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { return tx.SendBatch(ctx, statements).Close() })
 }
 

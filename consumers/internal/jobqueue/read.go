@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Summary describes the unfinished jobs of a consumer or a shard.
@@ -28,11 +28,11 @@ func (q *Queue) Summary(ctx context.Context, consumer string) (Summary, error) {
 }
 
 // Summary describes the jobs of the shard.
-func (s Shard) Summary(ctx context.Context, db pgschema.DB) (Summary, error) {
+func (s Shard) Summary(ctx context.Context, db pg.DB) (Summary, error) {
 	return summarize(ctx, WithIndexScans(db), inShard, s.name, s.consumer)
 }
 
-func summarize(ctx context.Context, db pgschema.DB, condition string, args ...any) (s Summary, _ error) {
+func summarize(ctx context.Context, db pg.DB, condition string, args ...any) (s Summary, _ error) {
 	var statements pgx.Batch
 	query := statements.Queue(db.SQL(`SELECT count(*), count(*) FILTER (WHERE `+isBlocked+`),
 			count(*) FILTER (WHERE state = 'dead'), coalesce(min("offset"), 0), coalesce(max(running_until) > now(), false)
@@ -46,7 +46,7 @@ func summarize(ctx context.Context, db pgschema.DB, condition string, args ...an
 // EachRow calls visit for all jobs of a consumer, in their order, with jobs.Blocked as a state. visit must not keep the
 // row's Record, which is nil unless withRecords is set.
 func EachRow(
-	ctx context.Context, tx pgx.Tx, names pgschema.Names, consumer string, withRecords bool, visit func(jobs.Row) error,
+	ctx context.Context, tx pgx.Tx, names pg.Names, consumer string, withRecords bool, visit func(jobs.Row) error,
 ) error {
 	columns := rowColumns
 	if !withRecords {
@@ -65,7 +65,7 @@ func EachRow(
 }
 
 // EachInput is like EachRow without records, in a transaction of its own.
-func EachInput(ctx context.Context, db pgschema.DB, consumer string, visit func(jobs.Row)) error {
+func EachInput(ctx context.Context, db pg.DB, consumer string, visit func(jobs.Row)) error {
 	err := pgx.BeginFunc(ctx, WithIndexScans(db), func(tx pgx.Tx) error {
 		return EachRow(ctx, tx, db.Names, consumer, false, func(row jobs.Row) error {
 			visit(row)

@@ -8,23 +8,23 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Shard contains the jobs that one dispatcher attempts. Its methods queue statements, so that the owner can run them in
 // the transaction of its progress.
 type Shard struct {
-	names          pgschema.Names
+	names          pg.Names
 	consumer, name string
 }
 
 // PartitionShard returns the shard of a subscriber for a partition of a log.
-func PartitionShard(names pgschema.Names, consumer, log string, partition int32) Shard {
+func PartitionShard(names pg.Names, consumer, log string, partition int32) Shard {
 	return Shard{names: names, consumer: consumer, name: fmt.Sprintf("%s/%s/%d", consumer, log, partition)}
 }
 
 // TopicShard returns the only shard of an inbound topic.
-func TopicShard(names pgschema.Names, consumer string) Shard {
+func TopicShard(names pg.Names, consumer string) Shard {
 	return Shard{names: names, consumer: consumer, name: consumer}
 }
 
@@ -132,7 +132,7 @@ func (s Shard) Discard(statements *pgx.Batch, condition string, args ...any) {
 }
 
 // DiscardAll deletes the unfinished jobs of a consumer whose progress is deleted in the same transaction.
-func DiscardAll(ctx context.Context, tx pgx.Tx, names pgschema.Names, consumer string) error {
+func DiscardAll(ctx context.Context, tx pgx.Tx, names pg.Names, consumer string) error {
 	_, err := tx.Exec(ctx, names.SQL(`WITH keys AS (DELETE FROM {meta}.failing_keys WHERE consumer = $1)
 		DELETE FROM {meta}.job_queue j WHERE consumer = $1 AND `+isUnfinished), consumer)
 	return err

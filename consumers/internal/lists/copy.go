@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgcopy"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
@@ -42,7 +42,7 @@ func (m Model) copyNewStreams(ctx context.Context, tx pgx.Tx, batch *readmodel.B
 	}
 
 	ids = slices.DeleteFunc(ids, func(id streamID) bool { return streams[id] == nil })
-	err = pgcopy.Copy(ctx, tx, "states", m.copiedColumns(), func(rows *pgcopy.Writer) error {
+	err = pg.Copy(ctx, tx, "states", m.copiedColumns(), func(rows *pg.CopyWriter) error {
 		for _, id := range ids {
 			if err := m.copyStream(rows, batch, streams[id]); err != nil {
 				return err
@@ -85,7 +85,7 @@ func (m Model) copiedColumns() []string {
 }
 
 // copyStream writes the row that results from all events of a new stream.
-func (m Model) copyStream(rows *pgcopy.Writer, batch *readmodel.Batch, events []*event.Recorded) error {
+func (m Model) copyStream(rows *pg.CopyWriter, batch *readmodel.Batch, events []*event.Recorded) error {
 	added := &row{streamID: streamIDOf(events[0]), Snapshot: m.List.Type.EmptySnapshot()}
 	for _, recorded := range events {
 		if err := m.applyEvent(batch, added, recorded); err != nil {

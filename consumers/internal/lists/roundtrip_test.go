@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -21,7 +21,7 @@ import (
 )
 
 // countRequests returns a copy of db that counts its queries and batches, each of which acquires a connection.
-func countRequests(t *testing.T, db pgschema.DB) (pgschema.DB, *atomic.Int64) {
+func countRequests(t *testing.T, db pg.DB) (pg.DB, *atomic.Int64) {
 	t.Helper()
 	var requests atomic.Int64
 	cfg := db.Config()

@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // EventCheckpoint is how far a projection has processed a partition of an events topic.
@@ -28,7 +28,7 @@ func (s *Store) EventCheckpoints(ctx context.Context, projection string, version
 	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, topic_id, next_offset, seek[1], replay_first, seek[2]
 		FROM {meta}.checkpoints WHERE consumer = $1 AND version = $2 AND source = 'events'`, projection, version)
 	checkpoints, err := pgx.CollectRows(rows, pgx.RowToStructByPos[EventCheckpoint])
-	if pgerror.Code(err) == codeUndefinedTable {
+	if pg.SQLState(err) == codeUndefinedTable {
 		return nil, nil
 	}
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // The dead letters of read models are shown to operators as jobs. Each belongs to one version of its read model.
@@ -130,7 +130,7 @@ func (s *Store) wrapError(operation string, err error) error {
 		return nil
 	}
 
-	if c := classify(err); c == classUnavailable || c == classConflict || pgerror.Missing(pgerror.Code(err)) {
+	if c := classify(err); c == classUnavailable || c == classConflict || pg.IsMissing(pg.SQLState(err)) {
 		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, operation, err)
 	}
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -42,7 +42,7 @@ const (
 
 // classify returns the class of an error from PostgreSQL or from a read model.
 func classify(err error) errorClass {
-	code := pgerror.Code(err)
+	code := pg.SQLState(err)
 	switch {
 	case usercode.ResultOf(err) == usercode.DeadLetter:
 		return classData
@@ -50,7 +50,7 @@ func classify(err error) errorClass {
 		return classUnavailable
 	case code != "":
 		return classOf(code)
-	case pgerror.Unreachable(err), pgconn.Timeout(err):
+	case pg.IsUnreachable(err), pgconn.Timeout(err):
 		return classUnavailable
 	case err != nil && strings.Contains(err.Error(), encodeFailure):
 		return classData
@@ -66,9 +66,9 @@ const encodeFailure = "failed to encode args["
 // classOf classifies SQLSTATEs (PostgreSQL documentation, appendix A).
 func classOf(code string) errorClass {
 	switch {
-	case pgerror.Conflict(code):
+	case pg.IsConflict(code):
 		return classConflict
-	case pgerror.Transient(code):
+	case pg.IsTransient(code):
 		return classUnavailable
 	case len(code) != sqlStateLength:
 		return classUnknown

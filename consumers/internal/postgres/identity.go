@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // renewalInterval is the time between two renewals of the Identity. A failover that loses less is no loss of the
@@ -30,7 +30,7 @@ func (s *Store) Identity(ctx context.Context) (identity Identity, err error) {
 	err = s.pool.QueryRow(ctx, `SELECT id || '/' || tableoid, renewed_at, settled_at,
 		extract(epoch FROM now() - renewed_at) > $1 FROM {meta}.identity`, renewalInterval.Seconds()).
 		Scan(&identity.ID, &identity.RenewedAt, &identity.SettledAt, &identity.isDue)
-	if errors.Is(err, pgx.ErrNoRows) || pgerror.Missing(pgerror.Code(err)) {
+	if errors.Is(err, pgx.ErrNoRows) || pg.IsMissing(pg.SQLState(err)) {
 		return Identity{}, nil
 	}
 

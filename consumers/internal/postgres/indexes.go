@@ -12,8 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -28,12 +27,12 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 	// The lock makes other processes wait until the indexes exist. It is separate from the lock for migrations, because
 	// creating indexes can take long, and must not block migrations.
 	schema := v.store.Version(model.Name(), version)
-	return pgmigrate.WithLock(ctx, v.store.cfg, "the indexes of "+schema, func(_ pgx.Tx, conn *pgx.Conn) error {
+	return pg.WithMigrationLock(ctx, v.store.cfg, "the indexes of "+schema, func(_ pgx.Tx, conn *pgx.Conn) error {
 		if err := awaitIndexBuilds(ctx, conn, schema); err != nil {
 			return fmt.Errorf("indexes of %s: %w", schema, err)
 		}
 
-		if !pgschema.Pooled(conn) { // A concurrent build waits for other transactions, and blocks nobody meanwhile.
+		if !pg.Pooled(conn) { // A concurrent build waits for other transactions, and blocks nobody meanwhile.
 			if _, err := conn.Exec(ctx, "SET lock_timeout = 0"); err != nil {
 				return err
 			}
@@ -61,7 +60,7 @@ func analyzeNewExpressions(ctx context.Context, conn *pgx.Conn, schema string) e
 			AND NOT EXISTS (SELECT FROM pg_stats WHERE schemaname = $1 AND tablename = relname)`,
 		schema, smallTableBytes).Scan(&tables)
 	if err == nil && tables != "" {
-		_, err = conn.Exec(ctx, pgschema.LiftTimeouts+"; ANALYZE "+tables)
+		_, err = conn.Exec(ctx, pg.LiftTimeouts+"; ANALYZE "+tables)
 	}
 	if err != nil {
 		return fmt.Errorf("analyze the tables of %s: %w", schema, err)
@@ -130,7 +129,7 @@ func (v *Versions) needsConcurrentBuild(ctx context.Context, conn *pgx.Conn, ver
 	var isNeeded bool
 	err := conn.QueryRow(ctx, v.store.SQL(`SELECT EXISTS (SELECT FROM {meta}.consumers
 		WHERE consumer = $1 AND active_version = $2 AND pg_table_size(to_regclass($3)) > $4)
-		AND NOT `+pgschema.HasTimeout),
+		AND NOT `+pg.HasTimeout),
 		v.model.Name(), version, wanted.qualifiedTable(), smallTableBytes).Scan(&isNeeded)
 	return isNeeded, err
 }
@@ -157,7 +156,7 @@ func (x index) qualifiedTable() string { return quote(x.schema) + "." + x.table 
 
 // create creates the index while the table's writers wait.
 func (x index) create(ctx context.Context, conn *pgx.Conn) error {
-	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: "BEGIN; " + pgschema.LiftTimeouts},
+	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: "BEGIN; " + pg.LiftTimeouts},
 		func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, setSearchPath, x.schema); err != nil {
 				return err

@@ -15,8 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -43,17 +42,17 @@ func Migrate(ctx context.Context, cfg Config, models ...readmodel.ReadModel) err
 		}
 	}
 
-	return catalog{pgschema.Names{Prefix: cfg.Prefix}}.migrate(ctx, poolConfig, models...)
+	return catalog{pg.Names{Prefix: cfg.Prefix}}.migrate(ctx, poolConfig, models...)
 }
 
 // VersionsTable returns the quoted name of the table that lists the versions of all read models.
 func VersionsTable(cfg Config) string {
-	return pgx.Identifier{pgschema.Names{Prefix: cfg.Prefix}.Meta(), "versions"}.Sanitize()
+	return pgx.Identifier{pg.Names{Prefix: cfg.Prefix}.Meta(), "versions"}.Sanitize()
 }
 
 // migrate does the work of Migrate, while it holds the lock for migrations.
 func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...readmodel.ReadModel) error {
-	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(_ pgx.Tx, conn *pgx.Conn) error {
+	return pg.WithMigrationLock(ctx, cfg, s.Meta(), func(_ pgx.Tx, conn *pgx.Conn) error {
 		files, err := fs.Sub(migrations, "migrations")
 		if err != nil {
 			return err
@@ -63,7 +62,7 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...rea
 			return err
 		}
 
-		if _, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, s.Meta(), files); err != nil {
+		if _, err := pg.Migrate(ctx, conn, cfg, s.Names, s.Meta(), files); err != nil {
 			return err
 		}
 
@@ -132,7 +131,7 @@ func (s catalog) migrateVersion(
 // prepare migrates a version before it is written. That includes the active version, which Migrate has already
 // migrated, because a failover can lose that migration.
 func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model readmodel.ReadModel, version int) error {
-	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
+	return pg.WithMigrationLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
 		var state operator.VersionState
 		err := lock.QueryRow(ctx,

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Channel is the channel on which sinks announce that checkpoints have moved.
@@ -64,7 +64,7 @@ func (n *notifier) run(ctx context.Context) error {
 
 	notify := func() error {
 		if conn == nil {
-			opened, err := pgschema.Connect(ctx, n.cfg)
+			opened, err := pg.Connect(ctx, n.cfg)
 			if err != nil {
 				return err
 			}

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // replaceView creates or replaces the view with the quoted name. What others have built on the view survives, or the
@@ -30,7 +30,7 @@ func replaceView(ctx context.Context, tx pgx.Tx, name, query string) error {
 
 	create := "CREATE OR REPLACE VIEW " + name + options + " AS "
 	err = inSavepoint(ctx, tx, create+query)
-	if pgerror.Code(err) != codeInvalidTableDefinition { // this code means that the columns differ
+	if pg.SQLState(err) != codeInvalidTableDefinition { // this code means that the columns differ
 		return err
 	}
 
@@ -45,7 +45,7 @@ func replaceView(ctx context.Context, tx pgx.Tx, name, query string) error {
 	}
 
 	err = inSavepoint(ctx, tx, create+"SELECT "+strings.Join(columns, ", ")+" FROM ("+query+") AS reordered")
-	if code := pgerror.Code(err); code == codeInvalidTableDefinition || code == codeUndefinedColumn {
+	if code := pg.SQLState(err); code == codeInvalidTableDefinition || code == codeUndefinedColumn {
 		return fmt.Errorf("%w: this release removes or changes a column (%w), but %s; keep the column, or drop these "+
 			"objects while the previous release runs, and create them again afterwards", event.ErrConfig, err,
 			dependents)
@@ -107,7 +107,7 @@ func recreateView(ctx context.Context, tx pgx.Tx, name, create string) (dependen
 
 	for _, statement := range restoration {
 		err := inSavepoint(ctx, tx, statement)
-		if isRemovedColumn := pgerror.Code(err) == codeUndefinedColumn; err != nil && !isRemovedColumn {
+		if isRemovedColumn := pg.SQLState(err) == codeUndefinedColumn; err != nil && !isRemovedColumn {
 			return "", fmt.Errorf("%s: %w", statement, err)
 		}
 	}

@@ -9,8 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -84,8 +83,8 @@ func (s catalog) createTables(
 func (s catalog) applyMigrations(
 	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m readmodel.ReadModel, schema string,
 ) (bool, error) {
-	changed, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
-	if pgerror.Code(err) == codeRaiseException {
+	changed, err := pg.Migrate(ctx, conn, cfg, s.Names, schema, m.Migrations())
+	if pg.SQLState(err) == codeRaiseException {
 		return false, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
 

@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -338,7 +338,7 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 
 	statements.Queue(setSearchPath, s.schema)
 	err := tx.SendBatch(ctx, &statements).Close()
-	switch pgerror.Code(err) {
+	switch pg.SQLState(err) {
 	case codeHeld:
 		return runner.ErrHeld
 	case codeFenced:

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -30,8 +30,8 @@ func (s *Snapshot) Close(ctx context.Context) { _ = s.conn.Close(context.Without
 // OpenSnapshot takes a snapshot for a verification. It has no time limit, and must be closed.
 func (s *Store) OpenSnapshot(ctx context.Context, model readmodel.ReadModel) (_ *Snapshot, err error) {
 	snapshot := &Snapshot{}
-	if snapshot.conn, err = pgschema.Connect(ctx, s.cfg); err != nil {
-		return nil, pgschema.Unreachable(s.cfg, err)
+	if snapshot.conn, err = pg.Connect(ctx, s.cfg); err != nil {
+		return nil, pg.Unreachable(s.cfg, err)
 	}
 	defer func() {
 		if err != nil {

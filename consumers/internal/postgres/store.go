@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Config configures a Store. URL or PoolConfig is required.
@@ -21,22 +21,22 @@ type Config struct {
 	URL string
 	// PoolConfig is a custom configuration. If it is set, URL is ignored.
 	PoolConfig *pgxpool.Config
-	// Connections is pgschema.Database.Connections. It is optional.
-	Connections *pgschema.Connections
+	// Connections is pg.Database.Connections. It is optional.
+	Connections *pg.Connections
 	// Prefix begins the names of all schemas; default "cqrsflow". Systems with different prefixes can share a database.
 	Prefix string
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }
 
-func (c Config) database() pgschema.Database {
-	return pgschema.Database{URL: c.URL, PoolConfig: c.PoolConfig, Connections: c.Connections}
+func (c Config) database() pg.Database {
+	return pg.Database{URL: c.URL, PoolConfig: c.PoolConfig, Connections: c.Connections}
 }
 
 // Store is a database with read models. It is safe for concurrent use.
 type Store struct {
 	catalog
-	pool        pgschema.DB
+	pool        pg.DB
 	pooled      bool // whether connections go through a pooler, such as PgBouncer
 	cfg         *pgxpool.Config
 	notify      *notifier
@@ -49,7 +49,7 @@ type Store struct {
 
 // catalog manages the versions of read models in the database: their schemas, their views, and their rows in the
 // engine's tables. It works on the schemas with one prefix, and has no connection of its own.
-type catalog struct{ pgschema.Names }
+type catalog struct{ pg.Names }
 
 // setIdleTimeout makes the server end a transaction that stays idle for 20 seconds. Without the timeout, a process that
 // hangs in a transaction would block the new owner of its partition.
@@ -63,7 +63,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, err
 	}
 
-	pgschema.ReleaseIdle(poolConfig)
+	pg.ReleaseIdle(poolConfig)
 	params := poolConfig.ConnConfig.RuntimeParams
 	if params["application_name"] == "" {
 		params["application_name"] = "cqrsflow-projections"
@@ -81,18 +81,18 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 
 	pooled := false
 	err = pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error {
-		pooled = pgschema.Pooled(c.Conn())
+		pooled = pg.Pooled(c.Conn())
 		return nil
 	})
 	if err != nil {
 		pool.Close()
-		return nil, pgschema.Unreachable(poolConfig, err)
+		return nil, pg.Unreachable(poolConfig, err)
 	}
 
-	names := pgschema.Names{Prefix: cfg.Prefix}
+	names := pg.Names{Prefix: cfg.Prefix}
 	s := &Store{
 		catalog: catalog{names},
-		pool:    pgschema.DB{Pool: pool, Names: names, Local: setIdleTimeout},
+		pool:    pg.DB{Pool: pool, Names: names, Local: setIdleTimeout},
 		pooled:  pooled,
 		cfg:     poolConfig.Copy(),
 		log:     log,
@@ -105,7 +105,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 
 // ForReading returns a Store that only reads the progress of consumers, through the pool of another Store. It must not
 // be closed.
-func ForReading(db pgschema.DB) *Store {
+func ForReading(db pg.DB) *Store {
 	return &Store{catalog: catalog{db.Names}, pool: db, cfg: db.Pool.Config()}
 }
 
@@ -114,7 +114,7 @@ func ForReading(db pgschema.DB) *Store {
 func (s *Store) Run(ctx context.Context) error { return s.notify.run(ctx) }
 
 // Pool returns the pool of connections.
-func (s *Store) Pool() pgschema.DB { return s.pool }
+func (s *Store) Pool() pg.DB { return s.pool }
 
 // Close waits for the current transactions to end, and closes the connections.
 func (s *Store) Close() { s.pool.Close() }

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -215,7 +215,7 @@ func (s catalog) createViews(ctx context.Context, tx pgx.Tx, model readmodel.Rea
 
 		query := fmt.Sprintf("SELECT %s FROM %s.%s", columns, schema, quote(model.Views()[view]))
 		err = replaceView(ctx, tx, name, query)
-		if pgerror.Code(err) == codeUndefinedTable {
+		if pg.SQLState(err) == codeUndefinedTable {
 			err = fmt.Errorf("%w; readers see the table or view of that name, so add one in a new migration", err)
 		}
 		if err != nil {
@@ -240,4 +240,4 @@ func computedColumns(m readmodel.ReadModel) []string {
 }
 
 // isLockTimeout reports whether a statement has given up waiting for a lock.
-func isLockTimeout(err error) bool { return pgerror.Code(err) == codeLockNotAvailable }
+func isLockTimeout(err error) bool { return pg.SQLState(err) == codeLockNotAvailable }

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -50,7 +50,7 @@ const versionColumns = `version, schema_version, state, began_at, coalesce(switc
 // Versions implements rebuild.Store.
 func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 	out, err := v.store.versionsOf(ctx, v.store.pool, v.model)
-	if pgerror.Missing(pgerror.Code(err)) {
+	if pg.IsMissing(pg.SQLState(err)) {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", rebuild.ErrGone, err)
 	}
 

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // bufferedBodySize is the number of bytes of a body that are read before the request is forwarded. A slow client
@@ -74,7 +74,7 @@ func bodyProblem(err error) *problem {
 		return tooSlow().Because(err)
 	}
 
-	return httpproblem.Malformed("The body could not be read completely.").Because(err)
+	return httpserver.Malformed("The body could not be read completely.").Because(err)
 }
 
 // takeBody limits the size of a request's body, and buffers its beginning, which is usually the whole body. It changes

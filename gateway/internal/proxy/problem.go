@@ -4,13 +4,13 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // problem is an error in the form that callers receive. Problems of the backends have the same form.
-type problem = httpproblem.Problem
+type problem = httpserver.Problem
 
-var newProblem = httpproblem.New
+var newProblem = httpserver.NewProblem
 
 // tokenRejected returns the 401 for a request whose token is not valid. Its WWW-Authenticate header instructs the
 // client to refresh the token (RFC 6750, 3.1).
@@ -41,12 +41,12 @@ func tooSlow() *problem {
 
 // rateLimited returns the 429 for a caller who has exceeded a limit.
 func rateLimited() *problem {
-	return httpproblem.RateLimited("There were too many requests. Try again later.")
+	return httpserver.RateLimited("There were too many requests. Try again later.")
 }
 
 // unavailable returns the 503 for a request that was not forwarded, or that certainly had no effect.
 func unavailable() *problem {
-	return httpproblem.Unavailable("A server that this one depends on does not respond; nothing was changed.")
+	return httpserver.Unavailable("A server that this one depends on does not respond; nothing was changed.")
 }
 
 // outcomeUnknown returns the 504 for a request that was forwarded and may have been accepted.

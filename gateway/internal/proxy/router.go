@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // router finds routes by path and method. It replaces http.ServeMux, which responds with plain text and redirects paths
@@ -128,7 +128,7 @@ func (r *router) find(method string, segments []string) (*route, error) {
 		return rt, nil
 	}
 	if len(allowed) == 0 {
-		return nil, httpproblem.NotFound("There is no such path; see /docs.")
+		return nil, httpserver.NotFound("There is no such path; see /docs.")
 	}
 	if slices.Contains(allowed, http.MethodGet) {
 		allowed = append(allowed, http.MethodHead)

@@ -15,21 +15,19 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
 // call is a request on its way through the gateway.
 type call struct {
-	w *httpwriter.Recorder
+	w *httpserver.ResponseRecorder
 	// conn is the server's own ResponseWriter. http.MaxBytesReader needs it to close the connection if a body is too
 	// large.
 	conn  http.ResponseWriter
 	r     *http.Request
-	trace trace.Context
+	trace httpserver.Trace
 	span  tracing.Span
 	// source is the client's address. It is the zero Addr if the address is unknown.
 	source netip.Addr
@@ -60,10 +58,10 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	call := &call{
-		w:           &httpwriter.Recorder{ResponseWriter: w, Filter: removeInternalResponseHeaders},
+		w:           &httpserver.ResponseRecorder{ResponseWriter: w, Filter: removeInternalResponseHeaders},
 		conn:        w,
 		r:           r,
-		trace:       trace.Of(r.Header),
+		trace:       httpserver.TraceOf(r.Header),
 		source:      g.cfg.Proxies.SourceOf(r),
 		began:       time.Now(),
 		wantsStream: sse.Requested(r),
@@ -159,11 +157,11 @@ func (g *Gateway) admit(call *call, w http.ResponseWriter) error {
 		return err
 	}
 	if hasEncodedSlash && !call.route.EncodedSlash {
-		return httpproblem.Malformed("The path must not contain an encoded slash.")
+		return httpserver.Malformed("The path must not contain an encoded slash.")
 	}
 
 	if err := g.checkOrigin(call); err != nil {
-		return httpproblem.CrossOrigin().Because(err)
+		return httpserver.CrossOrigin().Because(err)
 	}
 
 	if err := g.checkLimits(call, w, false /* byPrincipal */); err != nil {
@@ -221,7 +219,7 @@ func (g *Gateway) authenticate(call *call) error {
 	case errors.Is(err, auth.ErrUnauthenticated) && token != "":
 		return tokenRejected().Because(err)
 	case errors.Is(err, auth.ErrUnauthenticated), isVisitor && !call.route.Open:
-		return httpproblem.Unauthenticated().Because(err)
+		return httpserver.Unauthenticated().Because(err)
 	case err != nil: // callers that cannot be identified are rejected
 		return unavailable().Because(err)
 	}
@@ -274,7 +272,7 @@ func (c *call) requestID() string { return cmp.Or(c.trace.RequestID, c.trace.Tra
 func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
 	var p *problem
 	if !errors.As(err, &p) {
-		p = httpproblem.Internal().Because(err)
+		p = httpserver.InternalError().Because(err)
 	}
 
 	call.code, call.err = p.Code, err
@@ -282,7 +280,7 @@ func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
 		panic(http.ErrAbortHandler) // the response has begun, and only a broken connection shows that it is incomplete
 	}
 
-	if (call.route == nil || call.route.Pages) && httpproblem.AcceptsHTML(call.r) {
+	if (call.route == nil || call.route.Pages) && httpserver.AcceptsHTML(call.r) {
 		p.WritePage(w, call.r, call.trace.TraceID)
 		return
 	}
@@ -294,5 +292,5 @@ func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
 func (g *Gateway) handlePanic(c *call, recovered any) {
 	g.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID,
 		"panic", recovered, "stack", string(debug.Stack()))
-	g.fail(c, c.w, httpproblem.Internal())
+	g.fail(c, c.w, httpserver.InternalError())
 }

@@ -12,7 +12,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // upstream sends the requests of a route to its backend.
@@ -127,7 +127,7 @@ func lacksOutcome(resp *http.Response) bool {
 // isProblem reports whether the header belongs to a problem document (RFC 9457).
 func isProblem(h http.Header) bool {
 	t, _, err := mime.ParseMediaType(h.Get("Content-Type"))
-	return err == nil && t == httpproblem.ContentType
+	return err == nil && t == httpserver.ProblemContentType
 }
 
 // notSent reports whether an attempt has certainly not been accepted, because it did not reach a backend, or because

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -73,13 +73,13 @@ func (d *Dev) AwaitReady(t testing.TB) { AwaitReady(t, d.Process, "http://"+d.op
 // Target returns the addresses of the running dev, from its dev.json.
 func (d *Dev) Target(t testing.TB) Target {
 	t.Helper()
-	var file *devfile.File
+	var file *datadir.DevFile
 	poll.Eventually(t, Timeout, "dev.json", func() (err error) {
 		if !d.Running() {
 			t.Fatalf("dev has ended: %s\n%s", d.state(), tail(d.Stderr.String()))
 		}
 
-		file, err = devfile.Find(d.Dir)
+		file, err = datadir.FindDevFile(d.Dir)
 		if err != nil {
 			return err
 		}

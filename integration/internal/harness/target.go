@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Target contains the addresses of a running cqrsflow, on any kind of servers.
@@ -92,7 +92,7 @@ func (g Target) Topic(name string) string { return g.Prefix + "." + name }
 // SearchPath returns a search_path with which queries can name the views and the tables of checkpoints and accounts
 // without a schema.
 func (g Target) SearchPath() string {
-	return pgschema.Names{Prefix: g.Prefix}.SQL("{views}, {meta}, {accounts}")
+	return pg.Names{Prefix: g.Prefix}.SQL("{views}, {meta}, {accounts}")
 }
 
 // SQL connects to Postgres, with SearchPath. The caller closes the connection.

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -171,7 +171,7 @@ func TestTheFolderOfABackup(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.Symlink(newVictim(t), filepath.Join(dir, lockFile)))
 		_, err := Take(t.Context(), live.System, dir)
-		require.ErrorIs(t, err, nofollow.ErrNotRegular)
+		require.ErrorIs(t, err, safefile.ErrNotRegular)
 	})
 
 	t.Run("a link as the unfinished increment is rejected", func(t *testing.T) {

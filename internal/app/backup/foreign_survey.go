@@ -9,8 +9,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
@@ -169,7 +169,7 @@ type foldedStream struct {
 func (f *foldedStream) fold(envelope *event.Envelope) (err error) {
 	defer func() { // the application's handlers may not expect another store's data
 		if reason := recover(); reason != nil {
-			err = fmt.Errorf("the handler of %s panicked: %s", envelope.Type, redact.Panic(reason))
+			err = fmt.Errorf("the handler of %s panicked: %s", envelope.Type, usercode.RedactPanic(reason))
 		}
 	}()
 

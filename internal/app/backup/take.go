@@ -20,8 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
-	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -81,12 +80,12 @@ func take(ctx context.Context, s System, dir string, withoutLogs []string, isFin
 		return Increment{}, err
 	}
 
-	lock, err := dirlock.Acquire(dir, lockFile)
+	lock, err := safefile.LockDir(dir, lockFile)
 	if err != nil {
 		return Increment{}, fmt.Errorf("%s: %w", dir, err)
 	}
 	defer func() { _ = lock.Release() }() // the lock is also released when the process ends
-	if err := gitignore.Everything(dir); err != nil {
+	if err := safefile.GitIgnoreAll(dir); err != nil {
 		return Increment{}, err
 	}
 

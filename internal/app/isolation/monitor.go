@@ -10,8 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 const (
@@ -30,16 +30,16 @@ type Monitor struct {
 	Kafka    Kafka
 	Postgres Postgres
 	// Work is suspended while the process is isolated.
-	Work *suspend.Switch
+	Work *lifecycle.Switch
 	// Readers is restarted when PostgreSQL may have lost data that the work keeps in memory, such as checkpoints.
-	Readers *suspend.Switch
+	Readers *lifecycle.Switch
 	Log     *slog.Logger
 
 	detector detector
 	// kafkaErr and postgresErr are the results of the last probes.
 	kafkaErr, postgresErr error
 	// primary is the last known primary server. missingSince is when the probes of PostgreSQL began to fail, or zero.
-	primary      pgschema.ServerID
+	primary      pg.ServerID
 	missingSince time.Time
 	// hasWarned is true once a heartbeat could not be written.
 	hasWarned bool
@@ -75,7 +75,7 @@ func (m *Monitor) probe(ctx context.Context) observation {
 	var probes sync.WaitGroup
 	probes.Go(func() { m.kafkaErr = m.Kafka.probe(ctx) })
 	probes.Go(func() {
-		var primary pgschema.ServerID
+		var primary pg.ServerID
 		primary, m.postgresErr = m.Postgres.probe(ctx)
 		m.followPrimary(primary)
 	})
@@ -90,7 +90,7 @@ func (m *Monitor) probe(ctx context.Context) observation {
 // followPrimary handles the result of a probe of PostgreSQL. If the server is another one than before, it closes the
 // connections to the former server, and restarts the readers. They would otherwise notice a checkpoint that has moved
 // back only with their next event, and a partition may never get one.
-func (m *Monitor) followPrimary(primary pgschema.ServerID) {
+func (m *Monitor) followPrimary(primary pg.ServerID) {
 	if m.lacksPostgres() && m.missingSince.IsZero() {
 		m.missingSince = time.Now()
 	}

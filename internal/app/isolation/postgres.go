@@ -12,8 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Postgres is the database that a Monitor probes. Its heartbeat is a sequence, which needs no locks and no vacuum.
@@ -21,12 +20,12 @@ type Postgres struct {
 	// Config is for the connections of probes. It must not be tracked by Connections.
 	Config *pgxpool.Config
 	// Connections are the other connections of the process.
-	Connections *pgschema.Connections
+	Connections *pg.Connections
 	// Clock is the clock of the process.
 	Clock clock.Clock
 	// Store has the heartbeat. It is nil in a process without read models, which gets no requests, and whose consumer
 	// groups remove it anyway if it cannot reach Kafka.
-	Store *pgschema.DB
+	Store *pg.DB
 }
 
 var errWrongClock = errors.New("a clock is wrong")
@@ -37,11 +36,11 @@ const paddingBytes = 4 << 10
 // probe fails unless a primary server accepts a connection, and has about the same time as this process. It needs a new
 // connection each time, because only that shows which server the address leads to now. primary is the ID of that
 // server, or empty if there was no connection.
-func (p Postgres) probe(ctx context.Context) (primary pgschema.ServerID, err error) {
+func (p Postgres) probe(ctx context.Context) (primary pg.ServerID, err error) {
 	cfg := p.Config.Copy()
 	cfg.AfterConnect = nil
 	cfg.ConnConfig.ConnectTimeout = requestTimeout
-	pgschema.RequirePrimary(&cfg.ConnConfig.Config, func(_ *pgconn.PgConn, server pgschema.ServerID) error {
+	pg.RequirePrimary(&cfg.ConnConfig.Config, func(_ *pgconn.PgConn, server pg.ServerID) error {
 		primary = server
 		return nil
 	})
@@ -50,7 +49,7 @@ func (p Postgres) probe(ctx context.Context) (primary pgschema.ServerID, err err
 	attempts := 2 + len(cfg.ConnConfig.Fallbacks)
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(attempts)*requestTimeout)
 	defer cancel()
-	conn, err := pgschema.Connect(ctx, cfg)
+	conn, err := pg.Connect(ctx, cfg)
 	if isRejection(err) {
 		return "", nil
 	}
@@ -77,7 +76,7 @@ func (p Postgres) probe(ctx context.Context) (primary pgschema.ServerID, err err
 // isRejection reports whether a running server has rejected a new connection, because it has too many or the password
 // has changed. The existing connections of the process then still work.
 func isRejection(err error) bool {
-	code := pgerror.Code(err)
+	code := pg.SQLState(err)
 	return strings.HasPrefix(code, "53") || strings.HasPrefix(code, "28")
 }
 

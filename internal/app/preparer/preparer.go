@@ -17,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/outage"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
@@ -169,7 +168,7 @@ func (f *function) run(ctx context.Context, stream event.StreamID, input proto.M
 	select {
 	case err := <-returned:
 		if err != nil {
-			return nil, redact.Error(err)
+			return nil, usercode.RedactError(err)
 		}
 	case <-ctx.Done():
 		return nil, fmt.Errorf("the function did not return in time: %w", ctx.Err())

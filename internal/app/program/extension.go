@@ -7,7 +7,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -36,7 +36,7 @@ type Extension struct {
 	// Connect creates the feature's tables and topics. The topics of the logs exist by then, and no role is running.
 	Connect func(context.Context) (notes []string, err error)
 	// Searcher returns the replacement for PostgreSQL's full-text search. It receives the database of the read models.
-	Searcher func(pgschema.DB) reads.Searcher
+	Searcher func(pg.DB) reads.Searcher
 	// Serve starts the feature's work while the stages are running, and returns what the process must serve for it.
 	Serve func(context.Context, *Services) (Served, error)
 	// Front returns the handler of the public port, which passes requests on to the backends.

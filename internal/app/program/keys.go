@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 )
 
@@ -33,7 +33,7 @@ func (p *Program) MakeKeys(dir string, now time.Time) ([]string, error) {
 		names[i], _, _ = strings.Cut(relative, string(filepath.Separator))
 	}
 
-	return paths, errors.Join(err, gitignore.Entries(dir, slices.Compact(names)...))
+	return paths, errors.Join(err, safefile.GitIgnore(dir, slices.Compact(names)...))
 }
 
 // makeKeys creates the keys. After an error, it returns the paths of the keys up to that point.

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -36,7 +36,7 @@ type Client struct {
 }
 
 // Problem is an error response in the format of RFC 9457.
-type Problem httpproblem.Problem
+type Problem httpserver.Problem
 
 // Error includes the invalid fields, if the response lists any, and the path if the status is 404.
 func (p *Problem) Error() string {

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -96,7 +96,7 @@ func (s *Settings) Find(env *Env, subcommandName string, keys ...string) (*confi
 		return settings, nil
 	}
 
-	runningDev, err := devfile.Find(settings.General.Data)
+	runningDev, err := datadir.FindDevFile(settings.General.Data)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf(
 			"look for a running dev: %w; run this as the user who started it, or set the missing settings: %w",

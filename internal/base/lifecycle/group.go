@@ -1,4 +1,5 @@
 // Package lifecycle starts and stops the components of a process, in an order that loses no work, and handles signals.
+// A [Switch] suspends work in between.
 package lifecycle
 
 import (

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 )
 
@@ -46,7 +46,7 @@ func Is(err error) bool {
 	}
 	if server, ok := errors.AsType[sqlStateError](err); ok {
 		code := server.SQLState()
-		return pgerror.Transient(code) || pgerror.Conflict(code) || pgerror.Refused(code)
+		return pg.IsTransient(code) || pg.IsConflict(code) || pg.IsRefused(code)
 	}
 
 	request, isRequest := errors.AsType[*url.Error](err)

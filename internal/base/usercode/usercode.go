@@ -1,5 +1,6 @@
 // Package usercode calls the application's functions, so that neither a panic nor a function that never returns can
-// stop cqrsflow. It also tells what the result of a consumer's handler means.
+// stop cqrsflow. It also tells what the result of a consumer's handler means, and removes personal data from errors and
+// panics.
 package usercode
 
 import (
@@ -9,8 +10,6 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"time"
-
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 )
 
 // panicError is a recovered panic. Its text omits the stack, because errors are also stored and shown in tables.
@@ -19,7 +18,7 @@ type panicError struct {
 	stack []byte
 }
 
-func (e *panicError) Error() string { return "the function panicked: " + redact.Panic(e.value) }
+func (e *panicError) Error() string { return "the function panicked: " + RedactPanic(e.value) }
 
 // Catch calls f and returns its error. If f panics, Catch returns an error with the value of the panic, without the
 // parts in quotes. If f panics with such an error, Catch returns that error, which keeps the original stack.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -73,7 +73,7 @@ func Claim(settings *config.Settings, folders ...string) error {
 			return notWritableError(settings, err)
 		}
 
-		if err := nofollow.Touch(filepath.Join(dir, markerFile)); err != nil {
+		if err := safefile.Touch(filepath.Join(dir, markerFile)); err != nil {
 			return notWritableError(settings, err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // These constants describe kfake's file format. TestFormat fails if the format changes.
@@ -115,7 +115,7 @@ func recoverDir(dir, journal string) error {
 	}
 
 	// pids.log is replaced last, because a repeated recovery needs it to see whether the commit was complete.
-	return ignoreMissing(nofollow.ReplaceFile(filepath.Join(dir, "pids.log"), producers))
+	return ignoreMissing(safefile.ReplaceFile(filepath.Join(dir, "pids.log"), producers))
 }
 
 // truncatePartition removes the last batch of a partition if the batch has no index entry, or if it is the marker of
@@ -157,7 +157,7 @@ func truncatePartition(dir string, interrupted *commit) error {
 		return err
 	}
 
-	file, err := nofollow.OpenFile(path+".dat", os.O_RDWR)
+	file, err := safefile.OpenFile(path+".dat", os.O_RDWR)
 	if err != nil {
 		return err
 	}

@@ -16,8 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // Names inside DataDir. kfake's own files are in brokerDir.
@@ -57,7 +56,7 @@ type Server struct {
 	cluster *kfake.Cluster
 	// journal records the last commit that was begun, for the recovery after a crash.
 	journal *os.File
-	lock    *dirlock.Lock
+	lock    *safefile.DirLock
 	// close calls shutdown once, and returns the same error on later calls.
 	close func() error
 }
@@ -65,7 +64,7 @@ type Server struct {
 // Start starts a broker on the data in cfg.DataDir, which serves until Close. If the last broker was not closed, for
 // example because of kill -9, Start repairs the data first (see the package comment).
 //
-// Errors wrap dirlock.ErrLocked if another process uses DataDir. ctx is only checked at the beginning, because loading
+// Errors wrap safefile.ErrLocked if another process uses DataDir. ctx is only checked at the beginning, because loading
 // cannot be interrupted.
 func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 	if err := cfg.validate(); err != nil {
@@ -84,7 +83,7 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 		return nil, fmt.Errorf("start embedded kafka: create data directory: %w", err)
 	}
 
-	lock, err := dirlock.Acquire(cfg.DataDir, lockName)
+	lock, err := safefile.LockDir(cfg.DataDir, lockName)
 	if err != nil {
 		return nil, fmt.Errorf("start embedded kafka: %w", err)
 	}
@@ -99,7 +98,7 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 }
 
 // open does the work of Start after the lock is held. On an error, it releases everything except the lock.
-func open(cfg Config, lock *dirlock.Lock) (_ *Server, err error) {
+func open(cfg Config, lock *safefile.DirLock) (_ *Server, err error) {
 	log := newLogger(cfg.Logger)
 	ln := newListener(cfg.Listener)
 	dir := filepath.Join(cfg.DataDir, brokerDir)
@@ -112,7 +111,7 @@ func open(cfg Config, lock *dirlock.Lock) (_ *Server, err error) {
 		log.slog.Info("the broker was not closed last time: recovered its data", "dir", dir)
 	}
 
-	journal, err := nofollow.OpenFile(journalPath, os.O_CREATE|os.O_RDWR)
+	journal, err := safefile.OpenFile(journalPath, os.O_CREATE|os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 const serveEnv = "EMBEDDED_KAFKA_TEST_SERVE"
@@ -187,7 +187,7 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	start(t, dir)
 	_, err := Start(testContext(t), Config{Listener: freePort(), DataDir: dir, Logger: quiet})
-	require.ErrorIs(t, err, dirlock.ErrLocked)
+	require.ErrorIs(t, err, safefile.ErrLocked)
 	require.ErrorContains(t, err, dir)
 }
 

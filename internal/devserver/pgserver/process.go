@@ -17,8 +17,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 const (
@@ -85,7 +85,7 @@ func (cl *cluster) run(bin *binaries, socket string, isDisposable bool) (*proces
 	defer cleanup()
 
 	proc := &process{logPath: filepath.Join(cl.dir, logName), done: make(chan struct{})}
-	log, err := nofollow.OpenFile(proc.logPath, os.O_CREATE|os.O_WRONLY|os.O_TRUNC|os.O_APPEND)
+	log, err := safefile.OpenFile(proc.logPath, os.O_CREATE|os.O_WRONLY|os.O_TRUNC|os.O_APPEND)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +200,7 @@ func ensureDatabase(ctx context.Context, socket string) error {
 	}
 
 	const noSuchDatabase = "3D000"
-	if pgerror.Code(err) != noSuchDatabase {
+	if pg.SQLState(err) != noSuchDatabase {
 		return err
 	}
 

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // Names inside DataDir.
@@ -31,7 +31,7 @@ type Server struct {
 	proc    *process
 	cluster *cluster
 	logger  *slog.Logger
-	lock    *dirlock.Lock
+	lock    *safefile.DirLock
 	// close calls shutdown once, and returns the same error on later calls.
 	close func() error
 }
@@ -40,7 +40,7 @@ type Server struct {
 // database. If an earlier process has left a server running there, Start stops that server first. ctx applies only to
 // Start, not to the server.
 //
-// Errors wrap ErrNoBinaries, ErrOtherVersion and dirlock.ErrLocked.
+// Errors wrap ErrNoBinaries, ErrOtherVersion and safefile.ErrLocked.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if cfg.DataDir == "" {
 		return nil, errors.New(`embedded postgres: DataDir is "": it must name a directory`)
@@ -57,7 +57,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("start embedded postgres: create data directory: %w", err)
 	}
 
-	lock, err := dirlock.Acquire(dir, lockName)
+	lock, err := safefile.LockDir(dir, lockName)
 	if err != nil {
 		return nil, fmt.Errorf("start embedded postgres: %w", err)
 	}

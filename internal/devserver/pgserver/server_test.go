@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -127,7 +127,7 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 	dir := dataDir(t)
 	s := serve(t, dir)
 	_, err := Start(testContext(t), Config{DataDir: dir, Logger: quiet})
-	require.ErrorIs(t, err, dirlock.ErrLocked)
+	require.ErrorIs(t, err, safefile.ErrLocked)
 	require.ErrorContains(t, err, dir)
 	require.Equal(t, 1, query[int](t, s.URL(), "SELECT 1"), "the first one keeps running")
 }

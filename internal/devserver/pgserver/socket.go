@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 const (
@@ -52,7 +52,7 @@ func (cl *cluster) makeSocketDir() (string, error) {
 			continue
 		}
 
-		err = errors.Join(cl.account.chown(dir), nofollow.WriteFile(filepath.Join(cl.dir, socketName), []byte(dir)))
+		err = errors.Join(cl.account.chown(dir), safefile.WriteFile(filepath.Join(cl.dir, socketName), []byte(dir)))
 		if err != nil {
 			return "", errors.Join(err, os.Remove(dir))
 		}

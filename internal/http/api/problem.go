@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
@@ -46,7 +46,7 @@ type Problem struct {
 // key has been used, so any other refusal says nothing about that.
 func (p *Problem) NoteEarlierAttempts() {
 	if p.Outcome == "" && p.Accepted == nil && p.Code != CodeUnknownOutcome {
-		p.EarlierAttempts, p.Detail = httpproblem.WithEarlierAttempts(p.Detail)
+		p.EarlierAttempts, p.Detail = httpserver.WithEarlierAttempts(p.Detail)
 	}
 }
 

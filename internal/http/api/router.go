@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -82,7 +81,7 @@ type Call struct {
 	// that is too large.
 	Conn    http.ResponseWriter
 	Request *http.Request
-	Trace   trace.Context
+	Trace   httpserver.Trace
 	span    tracing.Span
 	// pattern is the route's path; empty if no route matches.
 	pattern string

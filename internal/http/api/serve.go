@@ -15,20 +15,18 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
 // ServeHTTP starts or continues a request's trace, calls the operation's handler, turns errors and panics into
 // problems, and logs the request at debug level.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	call := &Call{Conn: w, Trace: trace.Of(r.Header), proxies: s.cfg.Proxies}
+	call := &Call{Conn: w, Trace: httpserver.TraceOf(r.Header), proxies: s.cfg.Proxies}
 	call.span = call.Trace.Begin(s.cfg.Tracer, r, "api")
-	out := &httpwriter.Recorder{ResponseWriter: w}
+	out := &httpserver.ResponseRecorder{ResponseWriter: w}
 	call.Writer, call.Request = out, r
 	header := out.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -47,7 +45,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			failure = s.handlePanic(call, out, recovered)
 		}
 
-		trace.End(call.span, r.Method, call.pattern, out.Status)
+		httpserver.EndSpan(call.span, r.Method, call.pattern, out.Status)
 		s.logAccess(call, out, start, failure)
 	}()
 	defer func() {
@@ -124,14 +122,14 @@ func (s *Server) Report(call *Call, err error) Problem {
 }
 
 // writeProblem responds with the problem for err.
-func (s *Server) writeProblem(call *Call, out *httpwriter.Recorder, err error) {
+func (s *Server) writeProblem(call *Call, out *httpserver.ResponseRecorder, err error) {
 	problem := s.Report(call, err)
 	if out.Status != 0 {
 		// The response has already begun, so only a broken connection can show that it is incomplete.
 		panic(http.ErrAbortHandler)
 	}
 
-	if httpproblem.HasIdempotencyKey(call.Request) {
+	if httpserver.HasIdempotencyKey(call.Request) {
 		problem.NoteEarlierAttempts()
 	}
 
@@ -154,16 +152,16 @@ func (s *Server) writeProblem(call *Call, out *httpwriter.Recorder, err error) {
 }
 
 // handlePanic logs a panic with its stack, responds with an internal error, and returns that error.
-func (s *Server) handlePanic(c *Call, out *httpwriter.Recorder, recovered any) error {
+func (s *Server) handlePanic(c *Call, out *httpserver.ResponseRecorder, recovered any) error {
 	s.cfg.Logger.Error("request panicked", "method", c.Request.Method, "path", c.Request.URL.Path,
-		"traceId", c.Trace.TraceID, "panic", redact.Panic(recovered), "stack", string(debug.Stack()))
+		"traceId", c.Trace.TraceID, "panic", usercode.RedactPanic(recovered), "stack", string(debug.Stack()))
 	err := NewProblem(CodeInternal, "Something went wrong in the server.")
 	s.writeProblem(c, out, err)
 	return err
 }
 
 // logAccess logs a finished request at debug level.
-func (s *Server) logAccess(call *Call, out *httpwriter.Recorder, start time.Time, err error) {
+func (s *Server) logAccess(call *Call, out *httpserver.ResponseRecorder, start time.Time, err error) {
 	ctx := call.Request.Context()
 	if !s.cfg.Logger.Enabled(ctx, slog.LevelDebug) {
 		return

@@ -7,8 +7,7 @@ import (
 	"github.com/rs/cors"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // preflightMaxAge is how long a browser may cache the response to a preflight request, in seconds.
@@ -70,7 +69,7 @@ func (o *Origins) Protect(next http.Handler, isPublic func(*http.Request) bool) 
 		}
 
 		if err := o.Sites.Check(r); err != nil {
-			httpproblem.CrossOrigin().Write(w, r, trace.Of(r.Header).TraceID)
+			httpserver.CrossOrigin().Write(w, r, httpserver.TraceOf(r.Header).TraceID)
 			return
 		}
 

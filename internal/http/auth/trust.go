@@ -9,8 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
@@ -22,10 +21,10 @@ func Trust(keys *signature.Keyring, log *slog.Logger, next http.Handler) http.Ha
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, source, err := verifySignedHeaders(keys, r)
 		if err != nil {
-			traceCtx := trace.Of(r.Header)
+			traceCtx := httpserver.TraceOf(r.Header)
 			log.Warn("a request names its principal or source without a valid signature",
 				"error", err, "traceId", traceCtx.TraceID)
-			httpproblem.Unauthenticated().Write(w, r, traceCtx.TraceID)
+			httpserver.Unauthenticated().Write(w, r, traceCtx.TraceID)
 			return
 		}
 

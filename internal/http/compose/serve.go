@@ -14,8 +14,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // maxPartBytes is the maximum size of a part's response.
@@ -25,7 +24,7 @@ const maxPartBytes = 4 << 20
 type result struct {
 	done    chan struct{}
 	body    []byte
-	problem *httpproblem.Problem
+	problem *httpserver.Problem
 	header  http.Header
 }
 
@@ -35,9 +34,9 @@ type partKey struct{}
 // Serve responds to a request whose path matches the route. The route must have passed Check. Serve sends the request
 // of each part to the next handler. A part that refers to other parts waits until they have finished. If a required
 // part fails, Serve writes nothing and returns that part's problem.
-func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler) *httpproblem.Problem {
+func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler) *httpserver.Problem {
 	if req.Context().Value(partKey{}) != nil {
-		return httpproblem.Internal().Because(
+		return httpserver.InternalError().Because(
 			fmt.Errorf("the composite route %s is a part of another one, or of itself", r.Path))
 	}
 
@@ -71,7 +70,7 @@ func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler
 // write responds with a JSON object that has one member for each part, in the order of the parts.
 func (r Route) write(w http.ResponseWriter, results map[string]*result) {
 	out := bytes.NewBufferString("{")
-	problems := map[string]*httpproblem.Problem{}
+	problems := map[string]*httpserver.Problem{}
 	for i, part := range r.Parts {
 		res := results[part.Name]
 		if res.problem != nil {
@@ -160,8 +159,8 @@ func (r Route) fetch(
 	}
 }
 
-func timeoutProblem(p Part) *httpproblem.Problem {
-	return httpproblem.New(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout",
+func timeoutProblem(p Part) *httpserver.Problem {
+	return httpserver.NewProblem(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout",
 		"The part "+p.Name+" did not respond in time.")
 }
 
@@ -172,15 +171,15 @@ func (r Route) target(
 	part Part,
 	requestURL *url.URL,
 	results map[string]*result,
-) (*url.URL, *httpproblem.Problem) {
-	var problem *httpproblem.Problem // the first failure
+) (*url.URL, *httpserver.Problem) {
+	var problem *httpserver.Problem // the first failure
 
 	// fill replaces the placeholders in text. A value is unusable if it is empty or consists only of unusableChars.
 	fill := func(text, unusableChars string, escape func(string) string) string {
 		return placeholder.ReplaceAllStringFunc(text, func(reference string) string {
 			value, failure := r.value(ctx, part, reference, requestURL, results)
 			if failure == nil && strings.Trim(value, unusableChars) == "" {
-				failure = httpproblem.NotFound(
+				failure = httpserver.NotFound(
 					"The part " + part.Name + " needs " + reference + ", which has no usable value.")
 			}
 
@@ -201,7 +200,7 @@ func (r Route) target(
 
 	target, err := url.ParseRequestURI(path)
 	if err != nil {
-		return nil, httpproblem.Internal().Because(err)
+		return nil, httpserver.InternalError().Because(err)
 	}
 
 	target.RawQuery = query
@@ -216,7 +215,7 @@ func (r Route) value(
 	reference string,
 	requestURL *url.URL,
 	results map[string]*result,
-) (string, *httpproblem.Problem) {
+) (string, *httpserver.Problem) {
 	name, field, refersToPart := strings.Cut(strings.Trim(reference, "{}"), ".")
 	if !refersToPart {
 		// The request matched the route, so its path has this segment, and the segment is escaped correctly.
@@ -247,7 +246,7 @@ func (r Route) value(
 
 // recorder keeps the response of a part.
 type recorder struct {
-	httpwriter.Buffer
+	httpserver.ResponseBuffer
 	// incomplete is set if the response was aborted or is too large.
 	incomplete bool
 }
@@ -265,7 +264,7 @@ func (w *recorder) Write(b []byte) (int, error) {
 }
 
 // problem returns the problem that the response represents, or nil if the response is usable.
-func (w *recorder) problem(p Part) *httpproblem.Problem {
+func (w *recorder) problem(p Part) *httpserver.Problem {
 	if !w.incomplete {
 		isSuccess := w.Status >= http.StatusOK && w.Status < http.StatusMultipleChoices
 		if isSuccess && json.Valid(w.Body.Bytes()) {
@@ -276,18 +275,18 @@ func (w *recorder) problem(p Part) *httpproblem.Problem {
 		}
 	}
 
-	return httpproblem.New(http.StatusBadGateway, "bad_gateway", "Bad gateway",
+	return httpserver.NewProblem(http.StatusBadGateway, "bad_gateway", "Bad gateway",
 		"The response of the part "+p.Name+" is not JSON, is incomplete, or is too large.")
 }
 
 // decodeProblem converts an error response to a problem.
-func (w *recorder) decodeProblem() *httpproblem.Problem {
-	var decoded httpproblem.Problem
+func (w *recorder) decodeProblem() *httpserver.Problem {
+	var decoded httpserver.Problem
 	_ = json.Unmarshal(w.Body.Bytes(), &decoded) // a third-party backend may use another format
 
 	code := cmp.Or(decoded.Code, "part_failed")
 	title := cmp.Or(decoded.Title, http.StatusText(w.Status))
-	problem := httpproblem.New(w.Status, code, title, decoded.Detail, decoded.Errors...)
+	problem := httpserver.NewProblem(w.Status, code, title, decoded.Detail, decoded.Errors...)
 	for _, name := range []string{"Retry-After", "WWW-Authenticate"} {
 		if value := w.Header().Get(name); value != "" {
 			problem = problem.With(name, value)

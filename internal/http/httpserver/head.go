@@ -3,9 +3,6 @@ package httpserver
 import (
 	"fmt"
 	"net/http"
-
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
 // Limits for the URL and the header of a request, in bytes. The server reads more than it accepts, because net/http
@@ -28,14 +25,14 @@ func limitHead(next http.Handler) http.Handler {
 			}
 		}
 
-		var problem *httpproblem.Problem
+		var problem *Problem
 		switch {
 		case len(r.RequestURI) > maxHead:
-			problem = httpproblem.Malformed(fmt.Sprintf(
+			problem = Malformed(fmt.Sprintf(
 				"The URL has %d bytes; at most %d are allowed. A filter takes at most 100 values.",
 				len(r.RequestURI), maxHead))
 		case headerSize > maxHead:
-			problem = httpproblem.Malformed(fmt.Sprintf("The header has %d bytes; at most %d are allowed.",
+			problem = Malformed(fmt.Sprintf("The header has %d bytes; at most %d are allowed.",
 				headerSize, maxHead))
 			problem.Status = http.StatusRequestHeaderFieldsTooLarge
 		default:
@@ -44,6 +41,6 @@ func limitHead(next http.Handler) http.Handler {
 		}
 
 		w.Header().Set("Connection", "close")
-		problem.Write(w, r, trace.Of(r.Header).TraceID)
+		problem.Write(w, r, TraceOf(r.Header).TraceID)
 	})
 }

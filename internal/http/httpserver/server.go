@@ -1,4 +1,3 @@
-// Package httpserver runs an http.Handler with limits on time and size, and lets requests finish when it stops.
 package httpserver
 
 import (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/outage"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
@@ -45,7 +45,7 @@ func overloaded(cause error, limited string) error {
 
 // problemOf returns the problem for an error of the application's handler, together with the cause for the log.
 func (h *Handler) problemOf(err error, traceID string) error {
-	err = redact.Error(err) // the error may be logged, and a parser may have quoted the request
+	err = usercode.RedactError(err) // the error may be logged, and a parser may have quoted the request
 	if chosen, ok := errors.AsType[*api.Problem](err); ok {
 		return &api.CausedProblem{Problem: chosen, Cause: err}
 	}

@@ -5,12 +5,12 @@ import (
 	"maps"
 	"net/http"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // bufferedResponse is the http.ResponseWriter of a custom handler. Nothing is sent until the handler has succeeded, so
 // an error, a panic or a timeout can always replace a partial response with a problem.
-type bufferedResponse struct{ httpwriter.Buffer }
+type bufferedResponse struct{ httpserver.ResponseBuffer }
 
 // WriteHeader ignores informational responses (1xx). Like net/http, it panics if the status is invalid.
 func (b *bufferedResponse) WriteHeader(status int) {
@@ -18,7 +18,7 @@ func (b *bufferedResponse) WriteHeader(status int) {
 		panic(fmt.Sprintf("invalid status %d", status))
 	}
 
-	b.Buffer.WriteHeader(status)
+	b.ResponseBuffer.WriteHeader(status)
 }
 
 // sendTo writes the response. It is not cached, unless the handler has set Cache-Control, because it usually depends

@@ -12,7 +12,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
@@ -48,7 +47,7 @@ type stream struct {
 	// midMessage is set if the last write did not end a message.
 	midMessage bool
 	// rejection is the reason why the caller gets no more messages.
-	rejection *httpproblem.Problem
+	rejection *httpserver.Problem
 }
 
 // WriteHeader begins the stream if the response is a 200 with the content type of a stream. Any other response is
@@ -161,9 +160,9 @@ func (s *stream) reauthenticate() error {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
 	case errors.Is(err, event.ErrUnavailable) || ctx.Err() != nil:
-		s.rejection = httpproblem.Unavailable("The caller cannot be authenticated at present.")
+		s.rejection = httpserver.Unavailable("The caller cannot be authenticated at present.")
 	case err != nil || !samePrincipal(current, s.request.Caller):
-		s.rejection = httpproblem.Unauthenticated()
+		s.rejection = httpserver.Unauthenticated()
 		s.rejection.Detail = "The token or the session has ended, or the caller's roles have changed."
 	default:
 		return nil

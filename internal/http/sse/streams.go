@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
@@ -91,7 +90,7 @@ func (s *Streams) Serve(
 	w http.ResponseWriter,
 	r Request,
 	handle func(context.Context, http.ResponseWriter),
-) *httpproblem.Problem {
+) *httpserver.Problem {
 	if outer, ok := r.Context().Value(streamKey{}).(*stream); ok { // a gateway in this process already serves it
 		if outer.request.Authenticate == nil { // the gateway's route is open, but the backend has a caller
 			outer.request.Caller = r.Caller
@@ -103,7 +102,7 @@ func (s *Streams) Serve(
 	}
 
 	if writer := withoutFlush(w); writer != nil {
-		return httpproblem.Internal().Because(fmt.Errorf(
+		return httpserver.InternalError().Because(fmt.Errorf(
 			"a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", writer))
 	}
 
@@ -152,25 +151,25 @@ func withoutFlush(w http.ResponseWriter) http.ResponseWriter {
 }
 
 // add registers a stream. It returns a problem if a limit has been reached, or if the server is stopping.
-func (s *Streams) add(opened *stream) *httpproblem.Problem {
+func (s *Streams) add(opened *stream) *httpserver.Problem {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	closed, known := s.closed[opened.server]
 	switch {
 	case closed || s.closed[nil]:
-		return httpproblem.Unavailable("This server is stopping.")
+		return httpserver.Unavailable("This server is stopping.")
 	case s.byCaller[opened.caller] >= s.cfg.PerCaller:
-		return httpproblem.RateLimited(fmt.Sprintf("You have %d live queries open, which is the limit; close one.",
+		return httpserver.RateLimited(fmt.Sprintf("You have %d live queries open, which is the limit; close one.",
 			s.cfg.PerCaller)).With("Retry-After", "5")
 	case len(s.open) >= s.cfg.Max:
-		return httpproblem.Unavailable("This server has its maximum of live queries.").
+		return httpserver.Unavailable("This server has its maximum of live queries.").
 			Because(fmt.Errorf("%d streams are open: see http.live_queries", len(s.open)))
 	case opened.tenant != "" && s.byTenant[opened.tenant] >= s.cfg.Max-len(s.open):
 		// A tenant may hold as many streams as there are free slots. That is half of what the others leave free.
-		return httpproblem.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
+		return httpserver.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
 	case opened.isAnonymous && s.anonymous >= s.cfg.Max-len(s.open):
 		// Without this limit, callers with many addresses could leave no streams to the users who have logged in.
-		return httpproblem.RateLimited("Callers without a login have their maximum of live queries.").
+		return httpserver.RateLimited("Callers without a login have their maximum of live queries.").
 			With("Retry-After", "5")
 	case !known && opened.server != nil:
 		// This is the first stream of its server. Without the hook, Shutdown would wait forever for the streams.

@@ -17,7 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // cursor is the end of a page: the sort key and the ID of its last row. The next page begins after this pair. So pages
@@ -326,7 +326,7 @@ type Latest[T any] struct {
 
 // Page returns the page after a cursor, or the first page if the cursor is empty. It returns ErrBadCursor for a cursor
 // from another query.
-func (l Latest[T]) Page(ctx context.Context, pool pgschema.DB, cursorText string, limit int) (Page[T], error) {
+func (l Latest[T]) Page(ctx context.Context, pool pg.DB, cursorText string, limit int) (Page[T], error) {
 	sortOrder := order{key: sortKey{column: l.Time, cast: "timestamptz"}, desc: true}
 	queryHash := fingerprint(append([]any{l.Select}, l.Args...)...)
 	var clause where

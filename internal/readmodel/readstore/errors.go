@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Errors of this package, in addition to those of package query and the categories of package event.
@@ -46,9 +46,9 @@ func StoreError(ctx context.Context, action string, err error) error {
 	}
 
 	// A missing table or database counts as temporary, because it may have been created by the next attempt.
-	code := pgerror.Code(err)
-	isTemporary := pgerror.Transient(code) || pgerror.Conflict(code) || pgerror.Refused(code) || pgerror.Missing(code)
-	if isTemporary || pgerror.Unreachable(err) {
+	code := pg.SQLState(err)
+	isTemporary := pg.IsTransient(code) || pg.IsConflict(code) || pg.IsRefused(code) || pg.IsMissing(code)
+	if isTemporary || pg.IsUnreachable(err) {
 		return fmt.Errorf("%s: %w: %w", action, event.ErrUnavailable, err)
 	}
 
@@ -57,6 +57,6 @@ func StoreError(ctx context.Context, action string, err error) error {
 
 // IsUndefined reports whether a statement has named a table or a column that does not exist.
 func IsUndefined(err error) bool {
-	code := pgerror.Code(err)
+	code := pg.SQLState(err)
 	return code == undefinedTable || code == undefinedColumn
 }

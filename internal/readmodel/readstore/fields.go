@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
@@ -38,7 +38,7 @@ func (s *States) CheckFields(ctx context.Context, filter StateFilter) error {
 // explainConversionError returns a *RebuildingError instead of err if a statement has failed because a field has
 // changed its type.
 func (s *States) explainConversionError(ctx context.Context, filter StateFilter, err error) error {
-	if !strings.HasPrefix(pgerror.Code(err), dataException) {
+	if !strings.HasPrefix(pg.SQLState(err), dataException) {
 		return err
 	}
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
@@ -37,7 +37,7 @@ func purchase(order string, units int32, money *typev1.Money, at time.Time) *cus
 	return &customerv1.RecordPurchase{Order: order, Total: money, Units: units, PurchasedAt: timestamppb.New(at)}
 }
 
-func side(t *testing.T) (*enginetest.Side, pgschema.DB) {
+func side(t *testing.T) (*enginetest.Side, pg.DB) {
 	t.Helper()
 	s := enginetest.New(t)
 	return s, s.Pool()
@@ -46,7 +46,7 @@ func side(t *testing.T) (*enginetest.Side, pgschema.DB) {
 // ordersModel is the read model of the shop's orders.
 var ordersModel = readstore.Model{Name: "orders", Aggregates: []string{"order"}}
 
-func ordersOf(t *testing.T, pool pgschema.DB) *readstore.States {
+func ordersOf(t *testing.T, pool pg.DB) *readstore.States {
 	t.Helper()
 	return readstore.NewStates(pool, enginetest.List(t, "order"))
 }

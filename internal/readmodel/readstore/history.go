@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -23,7 +23,7 @@ var HistoryModel = Model{Name: "history"}
 // History reads the events and outcomes of streams from the projection "history". Its methods read the streams of the
 // tenant in the context, and fail with event.ErrNoTenant if a tenant is required and missing.
 type History struct {
-	pool   pgschema.DB
+	pool   pg.DB
 	cipher personal.Cipher
 	types  map[string]*aggregates.Type
 	cache  stateCache
@@ -31,7 +31,7 @@ type History struct {
 
 // NewHistory returns a History that reads the streams of these aggregate types through the pool. cipher decrypts
 // the personal fields of events. It may be nil if no method is called that decodes encrypted events.
-func NewHistory(pool pgschema.DB, cipher personal.Cipher, types ...*aggregates.Type) *History {
+func NewHistory(pool pg.DB, cipher personal.Cipher, types ...*aggregates.Type) *History {
 	h := &History{pool: pool, cipher: cipher, types: make(map[string]*aggregates.Type, len(types))}
 	for _, t := range types {
 		h.types[t.Name] = t

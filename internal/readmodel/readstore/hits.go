@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
@@ -14,7 +14,7 @@ import (
 // PostgreSQL supplies their rows.
 
 // Source returns the definition of the list and its database.
-func (s *States) Source() (*listing.List, pgschema.DB) { return s.list, s.pool }
+func (s *States) Source() (*listing.List, pg.DB) { return s.list, s.pool }
 
 // Hit is a stream that a search index has found. Key is the index's sort key for the stream.
 type Hit struct{ ID, Key string }

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -138,7 +138,7 @@ func (h *History) groupRefusals(ctx context.Context, clause *where) ([]RefusalGr
 
 // CountReactorRefusals returns how many commands of a reactor were refused since a time, up to MaxCounted. It leaves
 // out the commands that have become dead letters.
-func CountReactorRefusals(ctx context.Context, db pgschema.DB, reactor string, since time.Time) (count int, err error) {
+func CountReactorRefusals(ctx context.Context, db pg.DB, reactor string, since time.Time) (count int, err error) {
 	err = db.QueryRow(ctx, `SELECT count(*) FROM (SELECT FROM {views}.all_history_refusals
 		WHERE reactor = $1 AND recorded_time >= $2 AND NOT dead_lettered LIMIT $3) AS limited`,
 		reactor, since, MaxCounted).Scan(&count)
@@ -147,7 +147,7 @@ func CountReactorRefusals(ctx context.Context, db pgschema.DB, reactor string, s
 
 // ReactorRejections returns the commands of a reactor that their aggregates have rejected since a time, and have not
 // accepted later. It returns the first rejection of each command, in order, without its message.
-func ReactorRejections(ctx context.Context, db pgschema.DB, reactor string, since time.Time) ([]Refusal, error) {
+func ReactorRejections(ctx context.Context, db pg.DB, reactor string, since time.Time) ([]Refusal, error) {
 	rows, _ := db.Query(ctx, `SELECT * FROM (
 			SELECT DISTINCT ON (aggregate, stream, tenant, command_id) recorded_time, aggregate, partition, outcome_offset,
 				tenant, stream, command_id, coalesce(command, ''), sender, code, '' AS message, kind
@@ -163,7 +163,7 @@ func ReactorRejections(ctx context.Context, db pgschema.DB, reactor string, sinc
 
 // RejectionsInChains returns the commands with some origins that their aggregates have rejected, and have not accepted
 // later.
-func RejectionsInChains(ctx context.Context, db pgschema.DB, origins []string) ([]wire.Outcome, error) {
+func RejectionsInChains(ctx context.Context, db pg.DB, origins []string) ([]wire.Outcome, error) {
 	rows, _ := db.Query(ctx, outcomeSelect+`{views}.all_history_outcomes_with_deleted r
 		WHERE origin = ANY ($1) AND kind > 1 AND kind = $2 AND NOT dead_lettered
 			AND NOT EXISTS (SELECT FROM {views}.all_history_events_with_deleted e

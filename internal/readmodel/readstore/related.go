@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -227,7 +227,7 @@ func outcomeOfEvent(envelope *event.Envelope) wire.Outcome {
 
 // EventsOfTypes returns the positions of the events of some types in some streams, also in deleted streams.
 func EventsOfTypes(
-	ctx context.Context, db pgschema.DB, streams []event.Address, types ...string,
+	ctx context.Context, db pg.DB, streams []event.Address, types ...string,
 ) ([]event.Position, error) {
 	var names, ids, tenants []string
 	for _, stream := range streams {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // errRestarted means that the rows that a query has read may lack the positions that it has waited for.
@@ -13,7 +13,7 @@ var errRestarted = fmt.Errorf("%w: PostgreSQL has restarted or failed over durin
 
 // incarnation is one observation of the server.
 type incarnation struct {
-	// id is the result of pgschema.IncarnationSQL. It is empty before the first observation.
+	// id is the result of pg.IncarnationSQL. It is empty before the first observation.
 	id string
 	// connections is the result of openedConnections before the observation began.
 	connections int64
@@ -31,7 +31,7 @@ func (w *Waiter) Guard() (confirm func(context.Context) error) {
 	return func(ctx context.Context) error {
 		if w.mayHaveMissedRestart() {
 			observed := incarnation{connections: w.openedConnections()}
-			if err := w.cfg.Pool.QueryRow(ctx, pgschema.IncarnationSQL).Scan(&observed.id); err != nil {
+			if err := w.cfg.Pool.QueryRow(ctx, pg.IncarnationSQL).Scan(&observed.id); err != nil {
 				return StoreError(ctx, "check for a restart of PostgreSQL", err)
 			}
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -23,10 +23,10 @@ func TestGuard(t *testing.T) {
 	s := enginetest.NewAt(t, url)
 	pool := s.Pool()
 	written := []event.Position{s.Command("order", "o1", place("c1", "1.00"), day(0)).Position}
-	unreachable := pgschema.Database{URL: "postgres://localhost:1/none"}
+	unreachable := pg.Database{URL: "postgres://localhost:1/none"}
 
 	// start returns a Waiter that has seen the write, and that does not read the checkpoints again by itself.
-	start := func(t *testing.T, direct pgschema.Database) *readstore.Waiter {
+	start := func(t *testing.T, direct pg.Database) *readstore.Waiter {
 		w := waiter(t, readstore.WaiterConfig{Pool: pool, Direct: direct, Recheck: time.Hour, IdleRecheck: time.Hour})
 		if direct.URL != unreachable.URL {
 			poll.Until(t, "the waiter listens", w.IsListening)
@@ -39,7 +39,7 @@ func TestGuard(t *testing.T) {
 	}
 
 	t.Run("direct connections need no statement", func(t *testing.T) {
-		w := start(t, pgschema.Database{})
+		w := start(t, pg.Database{})
 
 		// The pool may still be opening connections, each of which needs one more statement.
 		poll.Until(t, "a confirmation succeeds although its context has ended", func() bool {
@@ -49,7 +49,7 @@ func TestGuard(t *testing.T) {
 	})
 
 	t.Run("a new connection reaches another server", func(t *testing.T) {
-		confirm := start(t, pgschema.Database{}).Guard()
+		confirm := start(t, pg.Database{}).Guard()
 
 		// This looks like a failover in which the former primary has not closed the LISTEN connection.
 		pool.Reset()
@@ -59,7 +59,7 @@ func TestGuard(t *testing.T) {
 	})
 
 	t.Run("a pooler keeps its connections and changes the server", func(t *testing.T) {
-		confirm := start(t, pgschema.Database{URL: url}).Guard()
+		confirm := start(t, pg.Database{URL: url}).Guard()
 
 		s.Exec(`SELECT pg_stat_reset_shared('bgwriter')`)
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // shortcuts are simpler statements for the usual reads. For a few rows, PostgreSQL needs about as long to set up the
@@ -35,7 +35,7 @@ func (s *States) prepareShortcuts() {
 }
 
 // hasOtherColumns reports whether a shortcut has failed because the view belongs to another release.
-func hasOtherColumns(err error) bool { return err != nil && pgerror.Code(err) == undefinedColumn }
+func hasOtherColumns(err error) bool { return err != nil && pg.SQLState(err) == undefinedColumn }
 
 // readRow reads the row that a clause selects, except for its ID and its tenant.
 func (s *States) readRow(ctx context.Context, clause *where, row *State) error {

@@ -14,8 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -102,7 +101,7 @@ const (
 
 // States reads the read model of a list. It is safe for concurrent use.
 type States struct {
-	pool pgschema.DB
+	pool pg.DB
 	list *listing.List
 	// from is the FROM clause for the rows of all tenants.
 	from     string
@@ -119,7 +118,7 @@ type States struct {
 }
 
 // NewStates returns a States that reads through the pool.
-func NewStates(pool pgschema.DB, definition *listing.List) *States {
+func NewStates(pool pg.DB, definition *listing.List) *States {
 	s := &States{
 		pool: pool,
 		list: definition,
@@ -331,7 +330,7 @@ func (s *States) wrapError(err error) error {
 	}
 
 	// The column of a relation is missing or has another type.
-	if code := pgerror.Code(err); code == undefinedColumn || code == undefinedFunction {
+	if code := pg.SQLState(err); code == undefinedColumn || code == undefinedFunction {
 		err = fmt.Errorf("%w: the read model is being rebuilt: %w", event.ErrUnavailable, err)
 	}
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 )
 
@@ -47,11 +47,11 @@ func (m Model) reads(aggregate string) bool {
 // WaiterConfig configures a Waiter.
 type WaiterConfig struct {
 	// Pool reads the checkpoints. Required. The Waiter opens one more connection, with the pool's settings.
-	Pool pgschema.DB
+	Pool pg.DB
 	// Direct, if it has a URL, replaces the settings of that connection. It is needed if the pool connects through a
 	// connection pooler such as PgBouncer, because a pooler delivers no notifications. Without notifications, the
 	// checkpoints are read every 10 ms while callers wait.
-	Direct pgschema.Database
+	Direct pg.Database
 	// Recheck is the interval at which the checkpoints are read while callers wait, in case a notification is lost.
 	// The default is 250 ms, the minimum 1 ms.
 	Recheck time.Duration
@@ -295,7 +295,7 @@ func (w *Waiter) queryCheckpoints(
 	observed = incarnation{connections: w.openedConnections()}
 
 	var batch pgx.Batch // one transaction, so that a pooler uses one server
-	batch.Queue(pgschema.IncarnationSQL).QueryRow(func(row pgx.Row) error { return row.Scan(&observed.id) })
+	batch.Queue(pg.IncarnationSQL).QueryRow(func(row pgx.Row) error { return row.Scan(&observed.id) })
 	batch.Queue(w.cfg.Pool.SQL(checkpointsSQL)).Query(func(rows pgx.Rows) error {
 		var projection string
 		var position event.Position
@@ -368,7 +368,7 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	if w.cfg.Direct.URL != "" {
 		conn, err = w.cfg.Direct.ConnectDirectly(connectCtx, w.cfg.Pool)
 	} else {
-		conn, err = pgschema.Connect(connectCtx, w.cfg.Pool.Config())
+		conn, err = pg.Connect(connectCtx, w.cfg.Pool.Config())
 	}
 
 	if err != nil {
@@ -379,7 +379,7 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 		defer cancel()
 		_ = conn.Close(closeCtx) // the connection is lost or no longer needed, so an error does not matter
 	}()
-	if pgschema.Pooled(conn) {
+	if pg.Pooled(conn) {
 		return false, errPooled
 	}
 

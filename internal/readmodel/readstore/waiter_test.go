@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -233,7 +233,7 @@ func TestPostgresGoesAway(t *testing.T) {
 	}
 	t.Cleanup(pool.Close)
 	w := waiter(t, readstore.WaiterConfig{
-		Pool:        pgschema.DB{Pool: pool},
+		Pool:        pg.DB{Pool: pool},
 		Recheck:     10 * time.Millisecond,
 		IdleRecheck: 20 * time.Millisecond,
 	})
@@ -256,7 +256,7 @@ func TestPostgresGoesAway(t *testing.T) {
 		t.Errorf("while Postgres is away: %v", got)
 	}
 
-	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", policy.All()); !errors.Is(err,
+	if _, err := ordersOf(t, pg.DB{Pool: pool}).Get(t.Context(), "o1", policy.All()); !errors.Is(err,
 		event.ErrUnavailable) {
 		t.Errorf("a query while Postgres is away: %v", err)
 	}
@@ -279,7 +279,7 @@ func TestNoDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", policy.All()); !errors.Is(err,
+	if _, err := ordersOf(t, pg.DB{Pool: pool}).Get(t.Context(), "o1", policy.All()); !errors.Is(err,
 		event.ErrUnavailable) {
 		t.Errorf("a query without a database: %v", err)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // maxExecAttempts limits the attempts of [Exec]. PostgreSQL takes a second to detect a deadlock, by default.
@@ -29,7 +29,7 @@ func Exec(t testing.TB, db Execer, sql string, args ...any) {
 		if err == nil {
 			return
 		}
-		if !pgerror.Conflict(pgerror.Code(err)) || attempt == maxExecAttempts {
+		if !pg.IsConflict(pg.SQLState(err)) || attempt == maxExecAttempts {
 			t.Fatalf("run %s: %v", sql, err)
 		}
 

@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -406,7 +406,7 @@ func (h *Handler) readBody(call *api.Call, limit int64, mediaTypes ...string) ([
 	data, err := io.ReadAll(http.MaxBytesReader(call.Conn, call.Request.Body, limit))
 	if err != nil {
 		// A gateway in this process counts the lines of batches, and fails the read if they exceed the rate limit.
-		if rejection, ok := errors.AsType[*httpproblem.Problem](err); ok {
+		if rejection, ok := errors.AsType[*httpserver.Problem](err); ok {
 			return nil, api.NewProblem(rejection.Code, rejection.Detail).WithHeader("Retry-After", "1")
 		}
 

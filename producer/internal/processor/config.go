@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
-	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
@@ -115,7 +115,7 @@ type Config struct {
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
 	// Isolated, if set, suspends the workers while this process is cut off from a server. They leave the group then.
-	Isolated *suspend.Switch
+	Isolated *lifecycle.Switch
 	// Tracer creates a span for every command whose trace is sampled. Optional.
 	Tracer trace.Tracer
 	// Logger defaults to slog.Default().
@@ -161,7 +161,7 @@ var instanceName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,200}$`)
 func (c Config) withDefaults() (Config, error) {
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
 	c.group = cmp.Or(c.group, topology.ProcessorGroup(c.Prefix))
-	c.Isolated = cmp.Or(c.Isolated, new(suspend.Switch))
+	c.Isolated = cmp.Or(c.Isolated, new(lifecycle.Switch))
 	c.FollowInterval = cmp.Or(c.FollowInterval, time.Second)
 	c.Workers = cmp.Or(c.Workers, 1)
 	c.BatchRecords = cmp.Or(c.BatchRecords, 5_000)

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -77,7 +77,7 @@ func TestFullDiskMovesThePartitions(t *testing.T) {
 
 func TestIsolatedProcessorLeavesAndReturns(t *testing.T) {
 	l := newTestEnv(t, 2)
-	var isolated suspend.Switch
+	var isolated lifecycle.Switch
 	p, _ := l.startProcessor(func(c *Config) { c.Isolated = &isolated })
 	publisher := l.publisher()
 	l.do(publisher, command("s1", "deposit"), amount(1))

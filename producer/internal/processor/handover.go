@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // Each partition has a main store, called its first store. When the partition moves between workers, or between
@@ -40,7 +40,7 @@ func lockOf(dir string) (parent, name string) {
 
 // lockStore locks the first store of a partition, which is in firstDir. If the first store stays in use, lockStore
 // locks a spare store instead. It returns the directory of the locked store.
-func lockStore(ctx context.Context, firstDir string) (dir string, lock *dirlock.Lock, err error) {
+func lockStore(ctx context.Context, firstDir string) (dir string, lock *safefile.DirLock, err error) {
 	if err := os.MkdirAll(filepath.Dir(firstDir), 0o700); err != nil {
 		return "", nil, err
 	}
@@ -49,8 +49,8 @@ func lockStore(ctx context.Context, firstDir string) (dir string, lock *dirlock.
 	dir = firstDir
 	spare := 1
 	for {
-		lock, err := dirlock.Acquire(lockOf(dir)) // Acquire waits briefly, so this loop does not spin
-		if !errors.Is(err, dirlock.ErrLocked) {
+		lock, err := safefile.LockDir(lockOf(dir)) // Acquire waits briefly, so this loop does not spin
+		if !errors.Is(err, safefile.ErrLocked) {
 			return dir, lock, err
 		}
 		if ctx.Err() != nil {
@@ -86,9 +86,9 @@ func (p *Processor) restoreUntilFirstIsFree(
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		defer stop()
-		freed = dirlock.IsFree(lockOf(firstDir))
+		freed = safefile.IsLockFree(lockOf(firstDir))
 		for !freed && backoff.Sleep(ctx, lockPollInterval) == nil {
-			freed = dirlock.IsFree(lockOf(firstDir))
+			freed = safefile.IsLockFree(lockOf(firstDir))
 		}
 	})
 	err = restore(ctx)
@@ -101,8 +101,8 @@ func (p *Processor) restoreUntilFirstIsFree(
 // promote makes the closed spare store in spareDir the first store of its partition, unless the first store is in use.
 // The two stores are swapped, because the old first store may hold the only evidence of lost data.
 func promote(firstDir, spareDir string) error {
-	lock, err := dirlock.Acquire(lockOf(firstDir))
-	if errors.Is(err, dirlock.ErrLocked) {
+	lock, err := safefile.LockDir(lockOf(firstDir))
+	if errors.Is(err, safefile.ErrLocked) {
 		return nil
 	}
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // Two processes share a folder. When a partition moves between them, the new owner reuses the store, unless the last
@@ -85,7 +85,7 @@ func TestAStoreThatIsClosedLate(t *testing.T) {
 	l.do(p, command("s", "deposit"), amount(1))
 	stop()
 	first := filepath.Join(l.dir, "account", "0")
-	lock, err := dirlock.Acquire(lockOf(first))
+	lock, err := safefile.LockDir(lockOf(first))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 )
 
 // load returns the stream's current state from the overlay, the cache or the store. For a stream in the store, it
@@ -26,7 +26,8 @@ func (p *partition) loadObserved(
 	defer func() {
 		if reason := recover(); reason != nil {
 			stream = nil
-			err = fmt.Errorf("%w: load %s/%s: panic: %s", event.ErrUndecodable, p.typ.Name, id, redact.Panic(reason))
+			err = fmt.Errorf("%w: load %s/%s: panic: %s", event.ErrUndecodable, p.typ.Name, id,
+				usercode.RedactPanic(reason))
 		}
 
 		if err != nil && !isUnreadable(err) {

@@ -7,13 +7,13 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // mapFile maps the beginning of a file into memory, with the given size in bytes. It creates the file if necessary. The
 // returned unmap function also removes the file.
 func mapFile(path string, size int) (mapped []byte, unmap func(), err error) {
-	file, err := nofollow.OpenFile(path, os.O_RDWR|os.O_CREATE)
+	file, err := safefile.OpenFile(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -21,7 +21,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
@@ -44,7 +44,7 @@ type Processor struct {
 	// rebuilding limits how many stores are rebuilt at the same time.
 	rebuilding chan struct{}
 	// diskFull suspends the workers, and diskFilled wakes watchDisk. See disk.go.
-	diskFull   suspend.Switch
+	diskFull   lifecycle.Switch
 	diskFilled chan struct{}
 
 	mu struct {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 )
@@ -86,8 +86,8 @@ func (p *Processor) deleteIfUnused(parent string, entry fs.DirEntry, cutoff time
 		return os.RemoveAll(dir)
 	}
 
-	lock, err := dirlock.Acquire(lockOf(dir))
-	if errors.Is(err, dirlock.ErrLocked) {
+	lock, err := safefile.LockDir(lockOf(dir))
+	if errors.Is(err, safefile.ErrLocked) {
 		return nil
 	}
 	if err != nil {

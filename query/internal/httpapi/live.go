@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
@@ -138,7 +138,7 @@ func (q *liveQuery) serve(ctx context.Context) error {
 
 // rerun runs the query again. moved is closed when the result may be out of date. It is nil if the result may already
 // be out of date.
-func (q *liveQuery) rerun(ctx context.Context) (result *httpwriter.Buffer, moved <-chan struct{}, err error) {
+func (q *liveQuery) rerun(ctx context.Context) (result *httpserver.ResponseBuffer, moved <-chan struct{}, err error) {
 	positions, moved := q.handler.service.Watch(readstore.Model{
 		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
 		Aggregates: q.model.Aggregates,
@@ -159,14 +159,14 @@ func (q *liveQuery) rerun(ctx context.Context) (result *httpwriter.Buffer, moved
 }
 
 // run runs the ordinary query, with these values of Cqrs-After.
-func (q *liveQuery) run(ctx context.Context, after ...string) (*httpwriter.Buffer, error) {
+func (q *liveQuery) run(ctx context.Context, after ...string) (*httpserver.ResponseBuffer, error) {
 	defer func() {
 		if q.endTurn != nil {
 			q.endTurn()
 			q.endTurn = nil
 		}
 	}()
-	out := &httpwriter.Buffer{}
+	out := &httpserver.ResponseBuffer{}
 	call := *q.request
 	call.Writer = out
 	call.Live = q

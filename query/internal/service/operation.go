@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -116,7 +116,7 @@ func (o Operation) Restrict(r *query.Request, scope policy.Scope) policy.Scope {
 //
 // A missing table or column is temporary while a read model does not have the program's schema version. The error then
 // wraps event.ErrUnavailable. Otherwise it is a mistake in the query, and has no category.
-func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) (any, error) {
+func (o Operation) Run(ctx context.Context, pool pg.DB, r *query.Request) (any, error) {
 	action := "run the query " + o.Path
 	response, err := o.runOnce(ctx, pool, r)
 	if !readstore.IsUndefined(err) {
@@ -147,7 +147,7 @@ func (o Operation) RunWithoutTx(ctx context.Context, r *query.Request) (any, err
 
 // areModelsCurrent reports whether the views show the query's read model, and no read model in another schema version
 // than the program's. A query can join several read models.
-func (o Operation) areModelsCurrent(ctx context.Context, pool pgschema.DB) (bool, error) {
+func (o Operation) areModelsCurrent(ctx context.Context, pool pg.DB) (bool, error) {
 	rows, _ := pool.Query(ctx, `SELECT consumer, schema_version
 		FROM {meta}.versions JOIN {meta}.consumers USING (consumer) WHERE state = 'active' AND NOT withdrawn`)
 	active := map[string]int{}
@@ -172,7 +172,7 @@ func (o Operation) areModelsCurrent(ctx context.Context, pool pgschema.DB) (bool
 }
 
 // runOnce calls the handler in one transaction.
-func (o Operation) runOnce(ctx context.Context, pool pgschema.DB, r *query.Request) (response any, err error) {
+func (o Operation) runOnce(ctx context.Context, pool pg.DB, r *query.Request) (response any, err error) {
 	// Put the schema of the views first in the search path, so that the handler can use unqualified names.
 	begin := pool.SQL(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
 		SELECT set_config('search_path', concat_ws(', ', '{views}', nullif(current_setting('search_path'), '')), true)`)

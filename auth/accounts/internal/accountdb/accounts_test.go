@@ -21,7 +21,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
 	sourcev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
@@ -43,9 +43,9 @@ var migrated pgtest.Template
 func openStore(t *testing.T, clock func() time.Time) (*accountdb.Store, *pgxpool.Pool) {
 	t.Helper()
 	url := migrated.URL(t, func(url string) error {
-		return accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, "")
+		return accountdb.Migrate(t.Context(), pg.Database{URL: url}, "")
 	})
-	cfg, err := accountdb.PoolConfig(pgschema.Database{URL: url})
+	cfg, err := accountdb.PoolConfig(pg.Database{URL: url})
 	must(t, err)
 	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
 	must(t, err)
@@ -345,7 +345,7 @@ func TestManySessions(t *testing.T) {
 // If the server accepts connections but never responds, a request fails within seconds instead of hanging.
 func TestSilentServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg, err := accountdb.PoolConfig(pgschema.Database{
+		cfg, err := accountdb.PoolConfig(pg.Database{
 			URL: "postgres://nobody@127.0.0.1/none?sslmode=disable&connect_timeout=60",
 		})
 		must(t, err)
@@ -370,7 +370,7 @@ func TestPoolConfig(t *testing.T) {
 		"postgres://127.0.0.1/d":                  16,
 		"postgres://127.0.0.1/d?pool_max_conns=3": 3,
 	} {
-		cfg, err := accountdb.PoolConfig(pgschema.Database{URL: url})
+		cfg, err := accountdb.PoolConfig(pg.Database{URL: url})
 		if err != nil || cfg.MaxConns != want || cfg.ConnConfig.ConnectTimeout != 5*time.Second {
 			t.Errorf("%s: %d connections, want %d, %v", url, cfg.MaxConns, want, err)
 		}

@@ -13,8 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/session"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/source"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
 	sourcev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
@@ -25,9 +24,9 @@ var migrations embed.FS
 
 // Migrate creates or updates the tables, in the schema <prefix>_accounts. If another process is migrating, it waits.
 // Errors wrap event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
-func Migrate(ctx context.Context, db pgschema.Database, prefix string) error {
-	names := pgschema.Names{Prefix: prefix}
-	return pgmigrate.Schema{
+func Migrate(ctx context.Context, db pg.Database, prefix string) error {
+	names := pg.Names{Prefix: prefix}
+	return pg.Schema{
 		Names:   names,
 		Name:    names.Accounts(),
 		Purpose: "the accounts",
@@ -44,7 +43,7 @@ type Store struct {
 	Sources Table[*sourcev1.SourceState]
 	Unknown Table[*userv1.UserState]
 
-	pool pgschema.DB
+	pool pg.DB
 	// clock replaces the database's clock in tests. It is nil otherwise.
 	clock func() time.Time
 }
@@ -64,7 +63,7 @@ const (
 )
 
 // PoolConfig returns the configuration of the pool that New takes. Errors wrap event.ErrConfig.
-func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
+func PoolConfig(db pg.Database) (*pgxpool.Config, error) {
 	cfg, err := db.Config()
 	if err != nil {
 		return nil, err
@@ -79,7 +78,7 @@ func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
 // New returns a Store that uses the pool. Migrate must have been called on the database. The clock argument is nil
 // except in tests, where it replaces the database's clock.
 func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
-	s := &Store{pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: prefix}}, clock: clock}
+	s := &Store{pool: pg.DB{Pool: pool, Names: pg.Names{Prefix: prefix}}, clock: clock}
 	s.Users = Table[*userv1.UserState]{s, "users", user.Aggregate}
 	s.Unknown = Table[*userv1.UserState]{s, "unknown", user.Aggregate}
 	s.Sessions = Table[*sessionv1.SessionState]{s, "sessions", session.Aggregate}

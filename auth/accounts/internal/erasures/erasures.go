@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
@@ -31,7 +31,7 @@ var migrations embed.FS
 const Name = "erasures"
 
 // Spec specifies the projection "erasures". The schema of the accounts must exist.
-func Spec(names pgschema.Names) projection.Spec {
+func Spec(names pg.Names) projection.Spec {
 	files, err := fs.Sub(migrations, "migrations")
 	if err != nil {
 		panic(err) // the name is a constant
@@ -48,7 +48,7 @@ func Spec(names pgschema.Names) projection.Spec {
 }
 
 // Projection returns [Spec] together with the events that it reads.
-func Projection(names pgschema.Names) readmodel.Projection {
+func Projection(names pg.Names) readmodel.Projection {
 	return readmodel.Projection{
 		Model:      consumerserver.CustomModel(Spec(names)),
 		Aggregates: []string{"user"},

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
 	"github.com/cqrsflow/cqrsflow/consumers/projection/projectiontest"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
@@ -22,8 +22,8 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 // a user who has no row changes no accounts.
 func TestErasuresAreRepeated(t *testing.T) {
 	testmode.RequireServers(t)
-	m := projectiontest.Given(t, erasures.Spec(pgschema.Names{}))
-	if err := accountdb.Migrate(t.Context(), pgschema.Database{URL: m.Pool().Config().ConnString()}, ""); err != nil {
+	m := projectiontest.Given(t, erasures.Spec(pg.Names{}))
+	if err := accountdb.Migrate(t.Context(), pg.Database{URL: m.Pool().Config().ConnString()}, ""); err != nil {
 		t.Fatal(err)
 	}
 

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 // projection, which come from the log. So no user is missed after a crash, or after the database was restored. Several
 // processes can run the queue at the same time.
 type Queue struct {
-	DB pgschema.DB
+	DB pg.DB
 	// Erase erases the subject with a user's ID. It can be called more than once for a user.
 	Erase func(ctx context.Context, subject string) error
 	Log   *slog.Logger

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -74,7 +74,7 @@ func (s *Service) listUsers(c *call) error {
 	query := c.r.URL.Query()
 	for name := range query {
 		if name != "limit" && name != "cursor" && name != "email" {
-			return httpproblem.Malformed("The request has an unknown parameter.", event.FieldError{
+			return httpserver.Malformed("The request has an unknown parameter.", event.FieldError{
 				Field:   name,
 				Message: "there is no such parameter; there are limit, cursor and email",
 			})
@@ -89,7 +89,7 @@ func (s *Service) listUsers(c *call) error {
 	if text := query.Get("limit"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 || n > maxPageSize {
-			return httpproblem.Malformed("The limit is invalid.", event.FieldError{
+			return httpserver.Malformed("The limit is invalid.", event.FieldError{
 				Field:   "limit",
 				Message: "must be from 1 to " + strconv.Itoa(maxPageSize),
 			})
@@ -100,7 +100,7 @@ func (s *Service) listUsers(c *call) error {
 
 	cursor := query.Get("cursor")
 	if cursor != "" && uuid.Validate(cursor) != nil {
-		return httpproblem.Malformed("The cursor does not belong to this list.", event.FieldError{
+		return httpserver.Malformed("The cursor does not belong to this list.", event.FieldError{
 			Field:   "cursor",
 			Message: "must be the cursor of the previous page",
 		})
@@ -130,7 +130,7 @@ func (s *Service) listUsers(c *call) error {
 func (s *Service) findUser(c *call, text string) error {
 	email, err := normaliseEmail(text)
 	if err != nil {
-		return httpproblem.Malformed("The address is invalid.", invalidEmailField)
+		return httpserver.Malformed("The address is invalid.", invalidEmailField)
 	}
 
 	acct, err := s.findAccount(c.ctx, email)
@@ -307,4 +307,4 @@ func adminError(err error) error {
 	return err
 }
 
-func userNotFound() *problem { return httpproblem.NotFound("There is no such user.") }
+func userNotFound() *problem { return httpserver.NotFound("There is no such user.") }

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
@@ -33,7 +33,7 @@ type caller struct {
 func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, error) {
 	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") || len(r.Header.Values("Authorization")) != 1 {
-		return nil, httpproblem.Unauthenticated()
+		return nil, httpserver.Unauthenticated()
 	}
 
 	claims, err := s.cfg.Verifier.Verify(ctx, secret.Of(strings.TrimSpace(value)))
@@ -44,7 +44,7 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 			return nil, accountRequired()
 		}
 
-		return nil, httpproblem.Unauthenticated()
+		return nil, httpserver.Unauthenticated()
 	case err != nil:
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 	sender := &caller{User: claims.Subject, Session: claims.Session}
 	sender.user, sender.session, err = s.cfg.Accounts.Caller(ctx, sender.User, sender.Session)
 	if errors.Is(err, event.ErrNotFound) {
-		return nil, httpproblem.Unauthenticated()
+		return nil, httpserver.Unauthenticated()
 	}
 
 	return sender, err
@@ -78,7 +78,7 @@ func (s *Service) authorizeRead(c *call) error {
 	case errors.Is(err, event.ErrUnavailable):
 		return err
 	case err != nil:
-		return httpproblem.Unauthenticated()
+		return httpserver.Unauthenticated()
 	}
 
 	// Roles within a tenant do not count, because the administrator of a tenant does not administer all users.

@@ -34,7 +34,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -183,9 +183,9 @@ func newFixture(t *testing.T, o options) *fixture {
 	}
 	logger := slog.New(slog.NewJSONHandler(f.log, nil))
 	database := migrated.URL(t, func(url string) error {
-		return accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, "")
+		return accountdb.Migrate(t.Context(), pg.Database{URL: url}, "")
 	})
-	pc, err := accountdb.PoolConfig(pgschema.Database{URL: database})
+	pc, err := accountdb.PoolConfig(pg.Database{URL: database})
 	must(t, err)
 	f.pool, err = pgxpool.NewWithConfig(t.Context(), pc.Copy())
 	must(t, err)

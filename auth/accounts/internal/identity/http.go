@@ -19,8 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // maxBody is the maximum size of a request's body, in bytes.
@@ -97,7 +96,7 @@ func (s *Service) newHandler() http.Handler {
 	crossOrigin := http.NewCrossOriginProtection()
 	crossOrigin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.serveRoute(w, r, &route{handle: func(*call) error {
-			return httpproblem.CrossOrigin()
+			return httpserver.CrossOrigin()
 		}})
 	}))
 	return crossOrigin.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -124,7 +123,7 @@ func matchRoute(routes []route, r *http.Request) *route {
 
 // serveRoute runs a route's handler and turns errors and panics into problem responses (RFC 9457).
 func (s *Service) serveRoute(w http.ResponseWriter, r *http.Request, matched *route) {
-	traceID := trace.Of(r.Header).TraceID
+	traceID := httpserver.TraceOf(r.Header).TraceID
 	header := w.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Cache-Control", "no-store")
@@ -205,7 +204,7 @@ func noRoute(routes []route, c *call) error {
 		return newProblem(http.StatusNotFound, "unknown_aggregate", "Unknown aggregate",
 			"There is no aggregate type \"users\" that accepts commands or queries.")
 	case len(allowed) == 0:
-		return httpproblem.NotFound("There is no such path; see /docs.")
+		return httpserver.NotFound("There is no such path; see /docs.")
 	}
 
 	slices.Sort(allowed)
@@ -253,12 +252,12 @@ func (c *call) readJSON(into any) error {
 		return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large",
 			fmt.Sprintf("The body is larger than %d bytes.", maxBody))
 	case err != nil:
-		return httpproblem.Malformed("The body cannot be read.")
+		return httpserver.Malformed("The body cannot be read.")
 	}
 
 	switch err := strictjson.Decode(body, into); {
 	case errors.Is(err, strictjson.ErrTrailingData):
-		return httpproblem.Malformed("The body contains more than one JSON value.")
+		return httpserver.Malformed("The body contains more than one JSON value.")
 	case err != nil:
 		return decodeProblem(err, into)
 	}
@@ -270,7 +269,7 @@ func (c *call) readJSON(into any) error {
 // field name.
 func decodeProblem(err error, into any) *problem {
 	if duplicate, ok := errors.AsType[*strictjson.DuplicateError](err); ok {
-		return httpproblem.Malformed("The body has a field twice.", event.FieldError{
+		return httpserver.Malformed("The body has a field twice.", event.FieldError{
 			Field:   duplicate.Key,
 			Message: "it may be given only once",
 		})
@@ -283,7 +282,7 @@ func decodeProblem(err error, into any) *problem {
 		}
 
 		field = strings.ToValidUTF8(field, "")
-		return httpproblem.Malformed("The body has an unknown field.", event.FieldError{
+		return httpserver.Malformed("The body has an unknown field.", event.FieldError{
 			Field:   field,
 			Message: "there is no such field; there are " + strings.Join(jsonFieldNames(into), ", "),
 		})
@@ -291,13 +290,13 @@ func decodeProblem(err error, into any) *problem {
 
 	var typeErr *json.UnmarshalTypeError
 	if errors.As(err, &typeErr) && typeErr.Field != "" {
-		return httpproblem.Malformed("A field has a value of the wrong type.", event.FieldError{
+		return httpserver.Malformed("A field has a value of the wrong type.", event.FieldError{
 			Field:   typeErr.Field,
 			Message: "must be " + describeJSONType(typeErr.Type),
 		})
 	}
 
-	return httpproblem.Malformed("The body is not a JSON object.")
+	return httpserver.Malformed("The body is not a JSON object.")
 }
 
 // jsonFieldNames returns the JSON names of a form's fields.

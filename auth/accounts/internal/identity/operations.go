@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // Values in the operations' examples.
@@ -404,8 +404,8 @@ func Operations() []apidoc.Operation {
 // Problems returns the problem types that only this service returns, for the API document.
 func Problems() []apidoc.Problem {
 	kinds := []*problem{
-		invalidCredentials(), invalidChallenge(), invalidRefresh(), httpproblem.Unauthenticated(),
-		httpproblem.CrossOrigin(), invalidRequest(), wrongTotpCode(),
+		invalidCredentials(), invalidChallenge(), invalidRefresh(), httpserver.Unauthenticated(),
+		httpserver.CrossOrigin(), invalidRequest(), wrongTotpCode(),
 		addressTaken(), tooManyAttempts(0), unknownRole("clark", builtInRoles),
 	}
 	for _, code := range slices.Sorted(maps.Keys(publicRejections)) {

@@ -9,13 +9,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // problem is an error in the form that is sent to clients (problem details, RFC 9457).
-type problem = httpproblem.Problem
+type problem = httpserver.Problem
 
-var newProblem = httpproblem.New
+var newProblem = httpserver.NewProblem
 
 // invalidRequest reports fields that were decoded but have invalid values.
 func invalidRequest(errs ...event.FieldError) *problem {
@@ -122,12 +122,12 @@ func problemOf(err error) *problem {
 		clone := *publicRejections[code]
 		return &clone
 	case code == codeUserNotFound, code == codeUserLocked, code == codeSessionNotFound:
-		return httpproblem.Unauthenticated()
+		return httpserver.Unauthenticated()
 	case errors.Is(err, event.ErrUnavailable),
 		errors.Is(err, context.DeadlineExceeded),
 		errors.Is(err, context.Canceled):
-		return httpproblem.Unavailable("A server that this service depends on is unavailable; try again.")
+		return httpserver.Unavailable("A server that this service depends on is unavailable; try again.")
 	}
 
-	return httpproblem.Internal()
+	return httpserver.InternalError()
 }

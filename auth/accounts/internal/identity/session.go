@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
@@ -248,13 +248,13 @@ func (s *Service) endOtherSessions(c *call) error {
 func (s *Service) endSession(c *call) error {
 	id := c.r.PathValue("id")
 	if event.CheckStreamID(id) != nil {
-		return httpproblem.NotFound("There is no such session.")
+		return httpserver.NotFound("There is no such session.")
 	}
 
 	err := s.revoke(c.ctx, c.caller.User, id, "ended_by_user", s.origin(c))
 	switch {
 	case rejectionCode(err) == codeSessionNotFound:
-		return httpproblem.NotFound("There is no such session.")
+		return httpserver.NotFound("There is no such session.")
 	case err != nil:
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -29,7 +29,7 @@ import (
 // backlog is a commands topic in which each order is placed and paid.
 type backlog struct {
 	*sandbox
-	names  pgschema.Names
+	names  pg.Names
 	orders int
 	// paymentDelay is the number of orders that are placed between an order and its payment.
 	paymentDelay int
@@ -57,7 +57,7 @@ func publishBacklog(ctx context.Context, s *sandbox, orders, paymentDelay int) (
 	partitions := counts[s.env.topics.Commands]
 	b := &backlog{
 		sandbox:      s,
-		names:        pgschema.Names{Prefix: s.env.prefix},
+		names:        pg.Names{Prefix: s.env.prefix},
 		orders:       orders,
 		paymentDelay: paymentDelay,
 		lastOrders:   make([]string, partitions),

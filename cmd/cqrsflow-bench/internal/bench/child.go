@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // A benchmark that measures or kills single roles runs them as child processes. A child gets the arguments and the
@@ -197,7 +197,7 @@ func (s childSpec) config(settings *config.Settings) (cqrsflow.Config, error) {
 		return cqrsflow.Config{}, err
 	}
 
-	postgres, err := pgschema.Database{URL: settings.Postgres.URL}.Config()
+	postgres, err := pg.Database{URL: settings.Postgres.URL}.Config()
 	if err != nil {
 		return cqrsflow.Config{}, err
 	}

@@ -18,7 +18,7 @@ import (
 	shoporder "github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 )
 
@@ -153,7 +153,7 @@ func (s *setup) startShopWith(ctx context.Context, more []cqrsflow.Part) (http.H
 func (s *setup) awaitHistory(ctx context.Context) error {
 	const commands = `SELECT coalesce(sum(last + 1), 0) FROM (SELECT max(command_offset) AS last FROM {meta}.checkpoints
 		WHERE consumer = 'history' AND source = 'events' AND aggregate = 'order' GROUP BY partition) p`
-	return s.awaitCount(ctx, pgschema.Names{Prefix: s.env.prefix}.SQL(commands), s.target.sent.Load())
+	return s.awaitCount(ctx, pg.Names{Prefix: s.env.prefix}.SQL(commands), s.target.sent.Load())
 }
 
 // awaitCount waits until the query returns at least the wanted number.

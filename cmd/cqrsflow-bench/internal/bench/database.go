@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
@@ -52,7 +52,7 @@ func (c SQL) Open(ctx context.Context) (db *Database, err error) {
 		return nil, err
 	}
 
-	admin, err := pgschema.Database{URL: c.URL}.Config() // the URL may contain parameters of a pool
+	admin, err := pg.Database{URL: c.URL}.Config() // the URL may contain parameters of a pool
 	if err != nil {
 		return nil, err
 	}

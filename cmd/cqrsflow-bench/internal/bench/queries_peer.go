@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -44,7 +44,7 @@ func scanPeerOrder(row pgx.CollectableRow) (o peerOrder, err error) {
 }
 
 func newQueryPeer(ctx context.Context, cfg cqrsflow.Config) (*queryPeer, error) {
-	table := pgx.Identifier{pgschema.Names{Prefix: cfg.Prefix}.Version("orders", 1), "states"}
+	table := pgx.Identifier{pg.Names{Prefix: cfg.Prefix}.Version("orders", 1), "states"}
 	pool, err := pgxpool.NewWithConfig(ctx, cfg.Postgres)
 	p := &queryPeer{pool: pool, from: " FROM " + table.Sanitize()}
 	p.Handler = p.routes()

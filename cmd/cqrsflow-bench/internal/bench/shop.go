@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // warmUpClients is enough to use all partitions, and to fill the pools of connections.
@@ -178,7 +178,7 @@ func hasSynchronousStandby(ctx context.Context, url string) (bool, error) {
 
 // connect opens a single connection. The URL may contain parameters of a pool.
 func connect(ctx context.Context, url string) (*pgx.Conn, error) {
-	cfg, err := pgschema.Database{URL: url}.Config()
+	cfg, err := pg.Database{URL: url}.Config()
 	if err != nil {
 		return nil, err
 	}

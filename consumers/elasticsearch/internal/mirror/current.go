@@ -9,8 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -60,7 +59,7 @@ func (x Index) checkUsable(current status) error {
 
 // activeIndex finds and refreshes the index that searches use. It is safe for concurrent use.
 type activeIndex struct {
-	db        pgschema.DB
+	db        pg.DB
 	index     Index
 	refresher refresher
 }
@@ -76,7 +75,7 @@ type indexState struct {
 // find returns the index to search.
 func (a *activeIndex) find(ctx context.Context) (indexState, error) {
 	current, err := a.index.readStatus(ctx, a.db, activeVersion)
-	if pgerror.Missing(pgerror.Code(err)) {
+	if pg.IsMissing(pg.SQLState(err)) {
 		return indexState{}, errFilling
 	}
 	if err != nil {
@@ -122,7 +121,7 @@ func (a *activeIndex) refreshAfterSwitch(ctx context.Context, active indexState)
 
 // Refresh makes all documents of the active version visible. It fails unless searches can use that version, also
 // through the alias of a custom index.
-func (x Index) Refresh(ctx context.Context, db pgschema.DB) error {
+func (x Index) Refresh(ctx context.Context, db pg.DB) error {
 	active := activeIndex{db: db, index: x}
 	if err := active.refresh(ctx); err != nil || x.Custom == nil {
 		return err
@@ -137,7 +136,7 @@ func (x Index) Refresh(ctx context.Context, db pgschema.DB) error {
 }
 
 // IsBuilt reports whether the active version is known to have been created with this release's schema version.
-func (x Index) IsBuilt(ctx context.Context, db pgschema.DB) bool {
+func (x Index) IsBuilt(ctx context.Context, db pg.DB) bool {
 	current, err := x.readStatus(ctx, db, activeVersion)
 	return err == nil && current.identity != "" && current.own.schemaVersion == x.SchemaVersion()
 }

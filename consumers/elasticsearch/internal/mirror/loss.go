@@ -11,8 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -68,7 +67,7 @@ var generatedName = regexp.MustCompile(`^([a-z0-9_]+-[0-9a-f]{8})-[0-9a-f]{8}$`)
 
 // Abandoned returns the indexes with the client's prefix that the database does not know. A lost database or a
 // forgotten consumer leaves them behind. They are never deleted, because they could belong to another installation.
-func Abandoned(ctx context.Context, db pgschema.DB, client *elastic.Client) ([]string, error) {
+func Abandoned(ctx context.Context, db pg.DB, client *elastic.Client) ([]string, error) {
 	names, err := client.List(ctx, "")
 	if err != nil {
 		return nil, err
@@ -76,7 +75,7 @@ func Abandoned(ctx context.Context, db pgschema.DB, client *elastic.Client) ([]s
 
 	rows, _ := db.Query(ctx, `SELECT consumer || '-' || left(id::text, 8) FROM {meta}.consumers`)
 	known, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil && !pgerror.Missing(pgerror.Code(err)) {
+	if err != nil && !pg.IsMissing(pg.SQLState(err)) {
 		return nil, readstore.StoreError(ctx, "list the search indexes", err)
 	}
 

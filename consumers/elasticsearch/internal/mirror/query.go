@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -22,7 +22,7 @@ type Queried struct {
 }
 
 // NewQueried returns the Queried of a custom index.
-func NewQueried(db pgschema.DB, index Index, model readstore.Model, waiter *readstore.Waiter) *Queried {
+func NewQueried(db pg.DB, index Index, model readstore.Model, waiter *readstore.Waiter) *Queried {
 	return &Queried{activeIndex: activeIndex{db: db, index: index}, model: model, tracker: waiter.Of(model)}
 }
 

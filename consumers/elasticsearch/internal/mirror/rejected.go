@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // checkReplacement returns an error if a new version of a custom index, which has been refreshed, has rejected more
@@ -22,7 +22,7 @@ func (v *Versions) checkReplacement(ctx context.Context, replacement status) err
 	}
 
 	active, err := v.index.readStatus(ctx, v.db, activeVersion)
-	if err != nil && !pgerror.Missing(pgerror.Code(err)) {
+	if err != nil && !pg.IsMissing(pg.SQLState(err)) {
 		return err
 	}
 	if !active.isFilled { // Searches have nothing to lose.

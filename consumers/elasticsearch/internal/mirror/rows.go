@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
@@ -32,7 +32,7 @@ type row struct {
 
 // rowReader reads the rows from which the documents of a version are built.
 type rowReader struct {
-	db    pgschema.DB
+	db    pg.DB
 	index Index
 	// status selects the versions of the index and of the lists.
 	status status

@@ -14,14 +14,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // sink sends rows to an index, and then stores the progress in PostgreSQL, through the embedded Sink.
 type sink struct {
 	runner.Sink
-	db      pgschema.DB
+	db      pg.DB
 	index   Index
 	version int
 	// name is the name of the index.

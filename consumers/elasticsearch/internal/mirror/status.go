@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
@@ -88,7 +88,7 @@ const statusSQL = `SELECT now(), d.suffix, d.uuid, d.filled,
 		OR v.consumer = $2 AND (v.version = $3 OR $3 = 0 AND v.state = 'active')`
 
 // table returns the quoted name of the table or view that records a version's index.
-func (x Index) table(db pgschema.DB, version int) string {
+func (x Index) table(db pg.DB, version int) string {
 	if version == activeVersion {
 		return pgx.Identifier{db.Views(), x.Name()}.Sanitize()
 	}
@@ -97,7 +97,7 @@ func (x Index) table(db pgschema.DB, version int) string {
 }
 
 // queueStatus adds the statement that reads the status of a version into result.
-func (x Index) queueStatus(statements *pgx.Batch, db pgschema.DB, version int, result *status) {
+func (x Index) queueStatus(statements *pgx.Batch, db pg.DB, version int, result *status) {
 	sql := db.SQL(fmt.Sprintf(statusSQL, x.table(db, version)))
 	statements.Queue(sql, x.Sources(), x.Name(), version).Query(func(rows pgx.Rows) error {
 		*result = status{lists: map[string]versionStatus{}}
@@ -121,7 +121,7 @@ func (x Index) queueStatus(statements *pgx.Batch, db pgschema.DB, version int, r
 	})
 }
 
-func (x Index) readStatus(ctx context.Context, db pgschema.DB, version int) (result status, err error) {
+func (x Index) readStatus(ctx context.Context, db pg.DB, version int) (result status, err error) {
 	var statements pgx.Batch
 	x.queueStatus(&statements, db, version, &result)
 	err = db.SendBatch(ctx, &statements).Close()
@@ -130,7 +130,7 @@ func (x Index) readStatus(ctx context.Context, db pgschema.DB, version int) (res
 
 // update changes the record of a version's index, unless the version has another index by now. The arguments of the
 // assignment begin at $3.
-func (x Index) update(ctx context.Context, db pgschema.DB, version int, name, assignment string, args ...any) error {
+func (x Index) update(ctx context.Context, db pg.DB, version int, name, assignment string, args ...any) error {
 	sql := `UPDATE ` + x.table(db, version) + ` SET ` + assignment + ` WHERE $1 || suffix = $2`
 	_, err := db.Exec(ctx, sql, append([]any{x.indexName(""), name}, args...)...)
 	return x.storeError(ctx, "record the index", err)
@@ -242,7 +242,7 @@ func (s status) hasReached(earlier status) bool {
 }
 
 // awaitLists waits until a version includes everything that the lists had in an earlier status.
-func (x Index) awaitLists(ctx context.Context, db pgschema.DB, earlier status) error {
+func (x Index) awaitLists(ctx context.Context, db pg.DB, earlier status) error {
 	const minPause, maxPause = 10 * time.Millisecond, time.Second
 	for attempt, current := 0, earlier; !current.hasReached(earlier); attempt++ {
 		err := backoff.Wait(ctx, minPause, maxPause, attempt)

@@ -10,8 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // catchUpTimeout is how long a verification waits for an index that lags behind its lists.
@@ -19,12 +18,12 @@ const catchUpTimeout = time.Minute
 
 // Verify compares the active version of an index with the rows of its lists, while both keep changing. A built-in index
 // has no sources, so only the versions of its documents are compared. progress gets the number of compared rows.
-func (x Index) Verify(ctx context.Context, db pgschema.DB, progress func(done, total int64)) (postgres.Comparison,
+func (x Index) Verify(ctx context.Context, db pg.DB, progress func(done, total int64)) (postgres.Comparison,
 	error,
 ) {
 	result := postgres.Comparison{Projection: x.Name(), Differences: []postgres.Difference{}}
 	current, err := x.readStatus(ctx, db, activeVersion)
-	isMissing := pgerror.Missing(pgerror.Code(err))
+	isMissing := pg.IsMissing(pg.SQLState(err))
 	switch {
 	case err != nil && !isMissing:
 		return result, err

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Versions manages the versions of an Index. They are recorded in PostgreSQL, like the versions of other read models.
@@ -24,7 +24,7 @@ import (
 // safe for concurrent use.
 type Versions struct {
 	*recorded
-	db    pgschema.DB
+	db    pg.DB
 	index Index
 	log   *slog.Logger
 

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -29,7 +29,7 @@ type Queue struct {
 }
 
 // New creates the operations topic for the default prefix, and returns a Queue that is closed with the test.
-func New(t *testing.T, db pgschema.DB, kafka []kgo.Opt, timeAt func(time.Time) time.Time) Queue {
+func New(t *testing.T, db pg.DB, kafka []kgo.Opt, timeAt func(time.Time) time.Time) Queue {
 	t.Helper()
 	client, err := kafkaclient.New(kafka...)
 	require.NoError(t, err)

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // deviceCookie is set by the "identity" role. It exempts a device that has logged in before from the throttling that
@@ -265,7 +265,7 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 		incoming.Body = http.NoBody
 	}
 
-	w := &httpwriter.Buffer{}
+	w := &httpserver.ResponseBuffer{}
 	t.ServeHTTP(w, incoming)
 	if err := r.Context().Err(); err != nil {
 		return nil, err

@@ -34,7 +34,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -149,7 +149,7 @@ func adapt(ctx context.Context, prog *program.Program, host *process.Host) ([]st
 		return nil, err
 	}
 
-	return notes, nofollow.ReplaceFile(d.pathOf(checksumFile), []byte(checksum))
+	return notes, safefile.ReplaceFile(d.pathOf(checksumFile), []byte(checksum))
 }
 
 // discard deletes the pending logs, and all data that was computed from events.

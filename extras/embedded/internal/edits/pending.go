@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -61,7 +61,7 @@ func (d *editor) addPending(ctx context.Context) error {
 		return err
 	}
 
-	return nofollow.ReplaceFile(d.pathOf(pendingFile), content)
+	return safefile.ReplaceFile(d.pathOf(pendingFile), content)
 }
 
 // typesToReset returns the aggregate types that the program has in a log, and those that have events in it. The program

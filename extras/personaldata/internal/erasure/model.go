@@ -21,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -36,7 +36,7 @@ var migrations embed.FS
 
 // Projection returns the projection of the read model. It reads the logs of the aggregate types with personal fields.
 // If there is no such type, its field Aggregates is empty, and it must not run.
-func Projection(names pgschema.Names, types []*aggregates.Type) readmodel.Projection {
+func Projection(names pg.Names, types []*aggregates.Type) readmodel.Projection {
 	var logs []string
 	for _, typ := range types {
 		if typ.Personal && !slices.Contains(logs, typ.Log()) {
@@ -49,7 +49,7 @@ func Projection(names pgschema.Names, types []*aggregates.Type) readmodel.Projec
 
 // model is the read model. It is immutable.
 type model struct {
-	names  pgschema.Names
+	names  pg.Names
 	schema schema
 }
 
@@ -149,7 +149,7 @@ func (m model) queueForgotten(statements *pgx.Batch, e *event.Envelope) error {
 // ApplyAgain destroys all keys that the Forgotten events in the read model cover, and returns their number. Call it at
 // the end of a transaction that has added keys of past events. The read model waits until that transaction ends, and
 // then applies further events to the new keys itself. If the read model does not exist yet, ApplyAgain does nothing.
-func ApplyAgain(ctx context.Context, tx pgx.Tx, names pgschema.Names) (destroyed int64, err error) {
+func ApplyAgain(ctx context.Context, tx pgx.Tx, names pg.Names) (destroyed int64, err error) {
 	view := names.SQL(`{views}.all_personal_data_forgotten`)
 	var exists bool
 	if err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL`, view).Scan(&exists); err != nil || !exists {

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -56,12 +56,12 @@ type Stream struct {
 func (s Stream) HasData() bool { return len(s.Keys) > 0 || s.Unforgotten > 0 }
 
 // Store queries the read model and the table of keys. It is safe for concurrent use.
-type Store struct{ DB pgschema.DB }
+type Store struct{ DB pg.DB }
 
 // Identify returns a text that changes when the server restarts, crashes or fails over, or when the database is created
 // again.
 func (s Store) Identify(ctx context.Context) (identity string, err error) {
-	identity, err = pgschema.Incarnation(ctx, s.DB)
+	identity, err = pg.Incarnation(ctx, s.DB)
 	return identity, readstore.StoreError(ctx, "identify the database", err)
 }
 

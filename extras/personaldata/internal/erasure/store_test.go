@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/erasure"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
@@ -21,7 +21,7 @@ func TestIdentityChangesWhenABackendCrashes(t *testing.T) {
 		require.NoError(t, err)
 		defer pool.Close()
 
-		identity, err := erasure.Store{DB: pgschema.DB{Pool: pool}}.Identify(t.Context())
+		identity, err := erasure.Store{DB: pg.DB{Pool: pool}}.Identify(t.Context())
 		require.NoError(t, err)
 		return identity
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/backup"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -73,7 +73,7 @@ func TestMigrationOfABackupFromBeforeTheMarks(t *testing.T) {
 func TestMigrationOfPartlyEncryptedEvents(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, "hotel")
-	database := pgschema.Database{URL: s.databaseURL}
+	database := pg.Database{URL: s.databaseURL}
 	require.NoError(t, keystore.Migrate(t.Context(), database, s.names()))
 	wrappingKeys, err := secret.ParseKeys(s.wrappingKeys)
 	require.NoError(t, err)

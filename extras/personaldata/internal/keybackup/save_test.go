@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/backup"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
@@ -127,7 +127,7 @@ func TestKeyFileIsReplacedOnlyByItsSuccessor(t *testing.T) {
 	})
 
 	t.Run("another backup is running", func(t *testing.T) {
-		reader, err := keystore.NewReader(t.Context(), pgschema.Database{URL: s.databaseURL}, s.names())
+		reader, err := keystore.NewReader(t.Context(), pg.Database{URL: s.databaseURL}, s.names())
 		require.NoError(t, err)
 		defer reader.Close(t.Context())
 		require.NoError(t, reader.WithSnapshot(t.Context(), func(keystore.Snapshot) error {

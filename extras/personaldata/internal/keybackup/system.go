@@ -9,14 +9,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keyfile"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // batchSize is the number of keys or events for which one statement is sent to PostgreSQL.
 const batchSize = 5000
 
-func namesOf(system program.BackupSystem) pgschema.Names {
-	return pgschema.Names{Prefix: system.Settings.General.Prefix}
+func namesOf(system program.BackupSystem) pg.Names {
+	return pg.Names{Prefix: system.Settings.General.Prefix}
 }
 
 func newReader(ctx context.Context, system program.BackupSystem) (*keystore.Reader, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
-	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // temporarySuffix follows the name of a key file while its successor is written. The name is fixed, so that the next
@@ -30,7 +30,7 @@ func Replace(path string, header Header, rows iter.Seq2[keystore.Row, error]) er
 	}
 
 	temporary := path + temporarySuffix
-	if err := gitignore.Entries(filepath.Dir(path), filepath.Base(path), filepath.Base(temporary)); err != nil {
+	if err := safefile.GitIgnore(filepath.Dir(path), filepath.Base(path), filepath.Base(temporary)); err != nil {
 		return err
 	}
 

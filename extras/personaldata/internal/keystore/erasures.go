@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
@@ -15,7 +15,7 @@ import (
 // stream, or if it left none of the subject's data in the tenant. The latter matters if a corrected command goes to
 // another stream than the original one. The erasures of RecordErasureWithoutData count, too.
 func (s *Store) FindErasures(
-	ctx context.Context, names pgschema.Names, keys []personal.Key,
+	ctx context.Context, names pg.Names, keys []personal.Key,
 ) (personal.Erasures, error) {
 	query := `WITH own AS (SELECT * FROM ` + KeysTable(names) + ` WHERE subject = $1 AND tenant = $2)
 		SELECT greatest(max(erased_at), (
@@ -57,7 +57,7 @@ func (s *Store) HasLiveKeys(ctx context.Context, key *personal.Key) (found bool,
 
 // RecordErasureWithoutData records the erasure of a subject that no stream has. Such an erasure leaves neither an event
 // nor an erased key, but a record that a seek has skipped can still have the subject's data.
-func RecordErasureWithoutData(ctx context.Context, db pgschema.DB, tenant, subject string, at time.Time) error {
+func RecordErasureWithoutData(ctx context.Context, db pg.DB, tenant, subject string, at time.Time) error {
 	var batch pgx.Batch
 	batch.Queue(Durable)
 	batch.Queue(`INSERT INTO `+lostErasuresTable(db.Names)+` AS old (tenant, aggregate, stream, subject, erased_at)

@@ -7,12 +7,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
-func lostErasuresTable(names pgschema.Names) string {
+func lostErasuresTable(names pg.Names) string {
 	return pgx.Identifier{names.Of(schemaSuffix), "lost_erasures"}.Sanitize()
 }
 
@@ -20,7 +20,7 @@ func lostErasuresTable(names pgschema.Names) string {
 // and further Forgotten events. It calls visit with the time of the last such erasure of each stream, whose address
 // has no boundary. It can be repeated. The tables must exist.
 func RecordLostErasures(
-	ctx context.Context, database pgschema.Database, names pgschema.Names, since time.Time, further *Erasures,
+	ctx context.Context, database pg.Database, names pg.Names, since time.Time, further *Erasures,
 	visit func(stream event.Address, erasedAt time.Time),
 ) error {
 	conn, err := database.Connect(ctx)
@@ -58,7 +58,7 @@ func RecordLostErasures(
 }
 
 // LostErasures returns the erasures that RecordLostErasures has recorded.
-func (s *Store) LostErasures(ctx context.Context, names pgschema.Names) (personal.Erasures, error) {
+func (s *Store) LostErasures(ctx context.Context, names pg.Names) (personal.Erasures, error) {
 	erasures := personal.Erasures{}
 	var scope personal.Scope
 	var erasedAt time.Time

@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -40,7 +40,7 @@ func storeWith(t *testing.T, url string, ids ...string) *Store {
 	keys, err := secret.ParseKeys(strings.Join(entries, ","))
 	require.NoError(t, err)
 	store, err := Open(Config{
-		Database: pgschema.Database{URL: url}, Names: pgschema.Names{Prefix: "hotel"}, WrappingKeys: keys,
+		Database: pg.Database{URL: url}, Names: pg.Names{Prefix: "hotel"}, WrappingKeys: keys,
 	})
 	require.NoError(t, err)
 	t.Cleanup(store.Close)
@@ -59,7 +59,7 @@ func registerGuests(t *testing.T, count int) *registeredGuests {
 	t.Helper()
 	t.Parallel()
 	g := &registeredGuests{url: pgtest.URL(t)}
-	require.NoError(t, Migrate(t.Context(), pgschema.Database{URL: g.url}, pgschema.Names{Prefix: "hotel"}))
+	require.NoError(t, Migrate(t.Context(), pg.Database{URL: g.url}, pg.Names{Prefix: "hotel"}))
 	g.old = storeWith(t, g.url, "old")
 	require.NoError(t, g.old.RegisterWrappingKeys(t.Context()))
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -28,7 +28,7 @@ type Reader struct {
 }
 
 // NewReader connects to PostgreSQL. The Reader must be closed.
-func NewReader(ctx context.Context, database pgschema.Database, names pgschema.Names) (*Reader, error) {
+func NewReader(ctx context.Context, database pg.Database, names pg.Names) (*Reader, error) {
 	conn, err := database.Connect(ctx)
 	if err != nil {
 		return nil, err

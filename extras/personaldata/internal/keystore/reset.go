@@ -6,12 +6,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // DeleteAggregates deletes the keys and the lost erasures of aggregate types whose events have been deleted. They would
 // otherwise apply to new streams with the same IDs. It creates the tables if necessary, and can be repeated.
-func DeleteAggregates(ctx context.Context, database pgschema.Database, names pgschema.Names, types []string) error {
+func DeleteAggregates(ctx context.Context, database pg.Database, names pg.Names, types []string) error {
 	if err := Migrate(ctx, database, names); err != nil {
 		return err
 	}

@@ -25,8 +25,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -53,8 +52,8 @@ var migrations embed.FS
 
 // Config describes the keys of a system.
 type Config struct {
-	Database pgschema.Database
-	Names    pgschema.Names
+	Database pg.Database
+	Names    pg.Names
 	// WrappingKeys must not be empty. The first key wraps new data keys.
 	WrappingKeys secret.Keys
 }
@@ -72,13 +71,13 @@ type Store struct {
 }
 
 // KeysTable returns the quoted name of a system's table of data keys.
-func KeysTable(names pgschema.Names) string {
+func KeysTable(names pg.Names) string {
 	return pgx.Identifier{names.Of(schemaSuffix), "keys"}.Sanitize()
 }
 
 // Migrate creates or updates the tables. Several processes may call it at the same time.
-func Migrate(ctx context.Context, database pgschema.Database, names pgschema.Names) error {
-	schema := pgmigrate.Schema{
+func Migrate(ctx context.Context, database pg.Database, names pg.Names) error {
+	schema := pg.Schema{
 		Names:   names,
 		Name:    names.Of(schemaSuffix),
 		Purpose: "the keys of personal data",
@@ -104,7 +103,7 @@ func Open(cfg Config) (*Store, error) {
 	poolConfig.MinIdleConns = 0
 	poolConfig.PingTimeout = pingTimeout
 	poolConfig.ConnConfig.RuntimeParams["application_name"] = "cqrsflow-personal-data"
-	pgschema.ReleaseIdle(poolConfig)
+	pg.ReleaseIdle(poolConfig)
 	pool, err := pgxpool.NewWithConfig(context.Background(), poolConfig)
 	if err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL pool for the keys of personal data: %w", event.ErrConfig, err)

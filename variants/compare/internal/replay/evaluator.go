@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -182,7 +182,7 @@ func (e *evaluator) close() { close(e.work) }
 func (e *evaluator) decide(pending *task) (res result) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			res = result{rejected: true, code: codeInternal, panicked: redact.Panic(reason)}
+			res = result{rejected: true, code: codeInternal, panicked: usercode.RedactPanic(reason)}
 		}
 	}()
 	command := &pending.command[e.side]
@@ -202,7 +202,7 @@ func (e *evaluator) decide(pending *task) (res result) {
 		return result{rejected: true, code: rejection.Code, message: rejection.Message}
 	}
 	if err != nil {
-		return result{rejected: true, code: codeInternal, message: redact.Text(err.Error())}
+		return result{rejected: true, code: codeInternal, message: usercode.Redact(err.Error())}
 	}
 
 	res.bodies = bodies
@@ -222,7 +222,7 @@ func (e *evaluator) decide(pending *task) (res result) {
 
 		encoded.typ, encoded.contentType, encoded.data, err = typ.Codec.EncodeEvent(nil, body)
 		if err != nil {
-			return result{rejected: true, code: codeInternal, message: redact.Text(err.Error())}
+			return result{rejected: true, code: codeInternal, message: usercode.Redact(err.Error())}
 		}
 
 		if len(encoded.data) > e.eventBytes {

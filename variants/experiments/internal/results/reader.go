@@ -8,15 +8,15 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
 // Reader queries experiments and their results in PostgreSQL.
-type Reader struct{ pool pgschema.DB }
+type Reader struct{ pool pg.DB }
 
 // NewReader returns a Reader that reads through the pool.
-func NewReader(pool pgschema.DB) Reader { return Reader{pool} }
+func NewReader(pool pg.DB) Reader { return Reader{pool} }
 
 // selectExperiments selects the rows of experiments. The last column reports whether the stream is dead-lettered.
 var selectExperiments = "SELECT e.id, e.version, e.document::text, e.defined_at, " +

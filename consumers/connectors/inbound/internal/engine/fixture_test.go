@@ -22,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -86,7 +86,7 @@ type fixture struct {
 	*processor
 	t     *testing.T
 	url   string
-	db    pgschema.DB
+	db    pg.DB
 	cfg   Config
 	queue jobtest.Queue
 	// advanced is how far the application's clock is ahead.
@@ -113,7 +113,7 @@ var migrated pgtest.Template
 func newFixtureWith(t *testing.T, topic *topictest.Topic) *fixture {
 	t.Helper()
 	url := migrated.URL(t, func(url string) error {
-		return store.Migrate(t.Context(), pgschema.Database{URL: url}, pgschema.Names{})
+		return store.Migrate(t.Context(), pg.Database{URL: url}, pg.Names{})
 	})
 	f := &fixture{
 		t:         t,
@@ -125,7 +125,7 @@ func newFixtureWith(t *testing.T, topic *topictest.Topic) *fixture {
 	f.must(err)
 	t.Cleanup(pool.Close)
 
-	f.db = pgschema.DB{Pool: pool}
+	f.db = pg.DB{Pool: pool}
 	timeAt := func(at time.Time) time.Time { return at.Add(time.Duration(f.advanced.Load())) }
 	f.queue = jobtest.New(t, f.db, f.Options, timeAt)
 	f.cfg = Config{

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // ErrNeedsOperator means that an inbound could skip or repeat records if it continued. Engine.Seek resolves it.
@@ -123,7 +123,7 @@ func (i *inspection) canRepeat(maxAge time.Duration) bool {
 	return isSameHistory && stored.Age != nil && *stored.Age < maxAge
 }
 
-func lacksTables(err error) bool { return pgerror.Missing(pgerror.Code(err)) }
+func lacksTables(err error) bool { return pg.IsMissing(pg.SQLState(err)) }
 
 // inspectTopic compares the committed progress with the topic.
 func (e *Engine) inspectTopic(ctx context.Context, found *inspection) (err error) {

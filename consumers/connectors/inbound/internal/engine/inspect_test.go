@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -35,7 +35,7 @@ func (f *fixture) loseDatabase() { f.exec(`DROP SCHEMA {s}, cqrsflow_meta CASCAD
 // createTables does what a process does at its start, and after the database was lost.
 func (f *fixture) createTables() {
 	f.t.Helper()
-	f.must(store.Migrate(f.t.Context(), pgschema.Database{URL: f.url}, pgschema.Names{}))
+	f.must(store.Migrate(f.t.Context(), pg.Database{URL: f.url}, pg.Names{}))
 }
 
 // dumpDatabase returns a function that brings the current state back, including the lease.

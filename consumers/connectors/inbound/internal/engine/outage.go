@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 )
 
 // An undecided attempt does not tell whether a server is unavailable for all records, or only for this one. Such a
@@ -58,5 +58,5 @@ func (in *intake) postponeBlocked() error {
 
 	record := first.record.Kafka
 	return fmt.Errorf("the record %d@%d fails like the %d waiting records before it: %w",
-		record.Partition, record.Offset, maxPostponed, redact.Error(*first.blockedBy.Load()))
+		record.Partition, record.Offset, maxPostponed, usercode.RedactError(*first.blockedBy.Load()))
 }

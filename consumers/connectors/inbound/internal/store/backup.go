@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Job, or Doubt.
@@ -31,7 +31,7 @@ type line struct {
 }
 
 // Save writes one snapshot of all inbounds, including those that the program no longer has. The tables must exist.
-func Save(ctx context.Context, conn *pgx.Conn, names pgschema.Names, write func(any) error) error {
+func Save(ctx context.Context, conn *pgx.Conn, names pg.Names, write func(any) error) error {
 	snapshot := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 	return pgx.BeginTxFunc(ctx, conn, snapshot, func(tx pgx.Tx) error {
 		t := tablesIn(tx, names)
@@ -90,7 +90,7 @@ const (
 func Restore(
 	ctx context.Context,
 	conn *pgx.Conn,
-	names pgschema.Names,
+	names pg.Names,
 	values iter.Seq2[json.RawMessage, error],
 	withoutTenants []string,
 	stamp Stamp,

@@ -20,8 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -32,23 +31,23 @@ var migrations embed.FS
 const schemaSuffix = "inbound"
 
 // Migrate creates or updates the tables, including those of jobs. Several processes can call it at the same time.
-func Migrate(ctx context.Context, database pgschema.Database, names pgschema.Names) error {
+func Migrate(ctx context.Context, database pg.Database, names pg.Names) error {
 	jobsDatabase := postgres.Config{URL: database.URL, PoolConfig: database.PoolConfig, Prefix: names.Prefix}
 	if err := postgres.Migrate(ctx, jobsDatabase); err != nil {
 		return err
 	}
 
-	schema := pgmigrate.Schema{Names: names, Name: names.Of(schemaSuffix), Purpose: "inbound topics", Files: migrations}
+	schema := pg.Schema{Names: names, Name: names.Of(schemaSuffix), Purpose: "inbound topics", Files: migrations}
 	return schema.Up(ctx, database)
 }
 
 // Table returns the quoted name of a system's table of inbounds.
-func Table(names pgschema.Names) string {
+func Table(names pg.Names) string {
 	return pgx.Identifier{names.Of(schemaSuffix), "inbounds"}.Sanitize()
 }
 
 // Exists reports whether Migrate has created the schema. The error wraps event.ErrConfig if another system owns it.
-func Exists(ctx context.Context, conn *pgx.Conn, names pgschema.Names) (bool, error) {
+func Exists(ctx context.Context, conn *pgx.Conn, names pg.Names) (bool, error) {
 	_, exists, err := names.Note(ctx, conn, names.Of(schemaSuffix))
 	return exists, err
 }
@@ -56,11 +55,11 @@ func Exists(ctx context.Context, conn *pgx.Conn, names pgschema.Names) (bool, er
 // tables is a transaction whose statements have the placeholder {s} for the schema.
 type tables struct {
 	tx     pgx.Tx
-	names  pgschema.Names
+	names  pg.Names
 	schema string
 }
 
-func tablesIn(tx pgx.Tx, names pgschema.Names) tables {
+func tablesIn(tx pgx.Tx, names pg.Names) tables {
 	return tables{tx: tx, names: names, schema: pgx.Identifier{names.Of(schemaSuffix)}.Sanitize()}
 }
 
@@ -87,12 +86,12 @@ func (t tables) queryRow(ctx context.Context, statement string, args ...any) pgx
 // Store is the state of one inbound topic. It is safe for concurrent use. Unless a method says otherwise, its errors
 // wrap event.ErrUnavailable.
 type Store struct {
-	db   pgschema.DB
+	db   pg.DB
 	name string
 }
 
 // New returns the store of the inbound with the given name.
-func New(db pgschema.DB, name string) *Store {
+func New(db pg.DB, name string) *Store {
 	db = jobqueue.WithIndexScans(db)
 
 	// The progress is copied to Kafka after its commit, so a crash of PostgreSQL must not undo that commit.
