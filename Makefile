@@ -12,7 +12,8 @@ ACTIONLINT ?= go run github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VE
 # Generates the Go code for the protobuf files of schemas/ and the examples.
 generate: third-party
 	$(BUF) generate schemas --output schemas
-	$(BUF) generate internal/schemas --output internal/schemas
+	$(BUF) generate auth/accounts/internal/schemas --output auth/accounts/internal/schemas
+	$(BUF) generate internal/testkit/schemas --output internal/testkit/schemas
 	$(BUF) generate examples/shop --output examples/shop
 	$(BUF) generate examples/school --output examples/school
 	$(BUF) generate docs/examples/depot --output docs/examples/depot

@@ -2,7 +2,8 @@
 version: v2
 modules:
   - path: schemas
-  - path: internal/schemas
+  - path: auth/accounts/internal/schemas
+  - path: internal/testkit/schemas
   - path: examples/shop
   - path: examples/school
     lint: # one package, whose folder is the module

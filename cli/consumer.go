@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -104,7 +104,7 @@ func remarkOn(status operator.ConsumerStatus) string {
 		remark := fmt.Sprintf("the key %s is failing; the call for %s has failed: %s",
 			key.Key, event.StreamKey(key.Stream).In(key.Aggregate), key.Reason)
 		return strings.TrimSuffix(remark+"; "+status.Problem, "; ")
-	case status.Problem == "" && status.Waiting > 0 && status.Kind == string(contract.Deadline):
+	case status.Problem == "" && status.Waiting > 0 && status.Kind == string(consumerinfo.Deadline):
 		return "the waiting streams are due; the log has the rejections of their commands"
 	case status.Problem == "" && status.Waiting+status.DeadLettered > 0:
 		return "see `jobs list --consumer " + status.Name + "`"

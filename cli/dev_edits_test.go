@@ -29,7 +29,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -130,8 +130,8 @@ func TestDevFoldsAgainAfterAnEdit(t *testing.T) {
 
 		groups, err := kadm.NewClient(client).ListGroups(t.Context())
 		require.NoError(t, err)
-		assert.Contains(t, groups, contract.GroupID("", "memos", 2))
-		assert.NotContains(t, groups, contract.GroupID("", "memos", 1))
+		assert.Contains(t, groups, consumerinfo.GroupID("", "memos", 2))
+		assert.NotContains(t, groups, consumerinfo.GroupID("", "memos", 1))
 	})
 	d.shutDown()
 

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -51,7 +51,7 @@ func consumerGroups(
 func isProjectionGroup(id, prefix string, names []string) bool {
 	for _, name := range names {
 		// A group ID ends in the version number. Build the ID for version 1, and remove that number.
-		withoutVersion := strings.TrimSuffix(contract.GroupID(prefix, name, 1), "1")
+		withoutVersion := strings.TrimSuffix(consumerinfo.GroupID(prefix, name, 1), "1")
 		version, ok := strings.CutPrefix(id, withoutVersion)
 		if !ok {
 			continue

@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/producer/internal/publisher"
@@ -270,7 +270,7 @@ func (c *Client[S]) send(
 	options []CommandOption,
 ) (result Result[S], last wire.Outcome, err error) {
 	cmd := c.newCommand(ctx, stream, body)
-	caused := cause.FromContext(ctx)
+	caused := causation.FromContext(ctx)
 	if caused == nil {
 		result, last, err = c.exchange(ctx, cmd, body, events, options)
 		return result, last, describeFailure(&cmd, err)
@@ -332,7 +332,7 @@ func (c *Client[S]) exchange(
 
 	isReused := outcome.Code == wire.CodeCommandIDReused
 	if isClaimed && (isReused || outcome.Kind == event.Accepted) {
-		cause.FromContext(ctx).Accepted(cmd.Address())
+		causation.FromContext(ctx).Accepted(cmd.Address())
 	}
 
 	switch {
@@ -347,7 +347,7 @@ func (c *Client[S]) exchange(
 
 	// Other errors of the state are ignored, because they would make an accepted command appear to have failed.
 	state, stateErr := c.State(outcome.Public())
-	_, isOtherService := c.publisher.(*publisher.Publisher)
+	_, isOtherService := c.publisher.(*publisher.KafkaTransport)
 	if errors.Is(stateErr, wire.ErrUnknownField) && !isOtherService {
 		return result, last, fmt.Errorf("%w: its state: %w", event.ErrOutcomeUnknown, stateErr)
 	}
@@ -365,7 +365,7 @@ func (c *Client[S]) exchange(
 }
 
 // complete applies the options to a command, sets its ID, and returns its encoded body. isClaimed is true if the ID
-// comes from cause.Cause.Claim.
+// comes from causation.Call.Claim.
 func complete(
 	ctx context.Context, cmd *wire.Command, body proto.Message, options []CommandOption,
 ) (data []byte, isClaimed bool, err error) {
@@ -383,7 +383,7 @@ func complete(
 		return nil, false, err
 	}
 
-	caused := cause.FromContext(ctx)
+	caused := causation.FromContext(ctx)
 	switch given := cmp.Or(id, key); {
 	case given != nil && *given == "":
 		// With a derived ID, unrelated commands would count as repetitions. With a random one, no repetition would.

@@ -12,15 +12,15 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 )
 
 // The IDs must be the same in every release. The expected values are from Python's uuid.uuid5.
 func TestDerivedIDs(t *testing.T) {
 	handling := func(version event.Version) context.Context {
 		e := &event.Envelope{Aggregate: "cart", Stream: "c-1", Version: version, RecordedTime: time.UnixMicro(5)}
-		return cause.NewContext(t.Context(), &cause.Cause{Subscriber: "pay", Event: e})
+		return causation.NewContext(t.Context(), &causation.Call{Subscriber: "pay", Event: e})
 	}
 	idOf := func(ctx context.Context, options ...CommandOption) string {
 		pay := wire.Command{Tenant: "acme", Aggregate: "order", Stream: "o-1", Type: "order.v1.PayOrder"}

@@ -48,7 +48,7 @@ type PublisherConfig struct {
 type Publisher struct {
 	handle
 	// engine is nil in the Publisher of cqrsflow.Client, whose transport is the application.
-	engine *publisher.Publisher
+	engine *publisher.KafkaTransport
 }
 
 type handle = hidden.Value[transport.Transport]

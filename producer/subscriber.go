@@ -7,8 +7,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 )
 
 var errIDInSubscriber = consumers.DeadLetter(fmt.Errorf("%w: a subscriber cannot use producer.WithID, because its "+
@@ -23,7 +23,7 @@ var errDifferentAwait = consumers.DeadLetter(fmt.Errorf("%w: the command differs
 
 // errorForSubscriber returns the error that a handler gets for a command whose outcome has a kind, or 0 if it has none.
 // A rejection ends the call.
-func errorForSubscriber(caused *cause.Cause, kind event.Kind, err error) error {
+func errorForSubscriber(caused *causation.Call, kind event.Kind, err error) error {
 	if refusal := caused.Refusal(); refusal != nil { // A concurrent command has ended the call.
 		return refusal
 	}
@@ -31,7 +31,7 @@ func errorForSubscriber(caused *cause.Cause, kind event.Kind, err error) error {
 	rejection, isRejection := errors.AsType[*event.Rejection](err)
 	switch {
 	case !isRejection && errors.Is(err, event.ErrInvalid):
-		return cause.Final(err)
+		return causation.Final(err)
 	case !isRejection:
 		return err
 	}
@@ -46,7 +46,7 @@ func errorForSubscriber(caused *cause.Cause, kind event.Kind, err error) error {
 	case !caused.CanWait: // Until the state changes, the event would stop its whole partition.
 		refusal = consumers.DeadLetter(refusal)
 	case slices.Contains(lastingCodes, rejection.Code):
-		refusal = cause.Final(refusal)
+		refusal = causation.Final(refusal)
 	}
 
 	return caused.Refuse(refusal)

@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
@@ -66,7 +66,7 @@ func (c Config) Part() cqrsflow.Part {
 			return []consumerserver.Definition{
 				{
 					Projection:   erasures.Projection(pg.Names{Prefix: s.General.Prefix}),
-					Kind:         contract.Projection,
+					Kind:         consumerinfo.Projection,
 					Unverifiable: true,
 				},
 			}

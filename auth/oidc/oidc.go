@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
@@ -59,14 +59,14 @@ func open(_ context.Context, _ *program.Program, env *process.Env) (program.Exte
 	return program.Extension{Verifier: verifier{tokens, providers}}, nil
 }
 
-// verifier implements auth.Verifier. It checks only the token, because the providers manage the sessions and roles of
+// verifier implements authn.Verifier. It checks only the token, because the providers manage the sessions and roles of
 // their users.
 type verifier struct {
 	tokens    *token.Verifier
 	providers []*token.Provider
 }
 
-func (v verifier) Verify(ctx context.Context, t secret.Text) (auth.Caller, error) {
+func (v verifier) Verify(ctx context.Context, t secret.Text) (authn.Caller, error) {
 	return v.tokens.Caller(ctx, t)
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -256,7 +256,7 @@ func consumersOf(p *program.Program, settings *config.Settings) (all []consumers
 func consumerOf(index mirror.Index, settings *config.Settings) consumerserver.Definition {
 	return consumerserver.Definition{
 		Projection: index.Projection(),
-		Kind:       contract.Index,
+		Kind:       consumerinfo.Index,
 		Off:        !isConfigured(settings),
 		IsOptional: index.Custom == nil, // PostgreSQL can search instead.
 		Verify: func(ctx context.Context, store *postgres.Store, show func(_, _ int64)) (postgres.Comparison, error) {

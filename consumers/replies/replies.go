@@ -16,7 +16,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -77,7 +77,7 @@ func consumersOf(_ *program.Program, settings *config.Settings) (all []consumers
 				WantsOutcome: func(outcome *wire.Outcome) bool { return outcome.Service == to.service },
 				Raw:          true,
 			},
-			Kind:         contract.Projection,
+			Kind:         consumerinfo.Projection,
 			Unverifiable: true,
 			IsOptional:   true,
 		})

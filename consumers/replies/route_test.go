@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 )
 
 func TestInvalidRoutes(t *testing.T) {
@@ -30,7 +30,7 @@ func TestEachServiceHasItsOwnConsumer(t *testing.T) {
 	var names []string
 	for _, service := range []string{"a_b", "a-b", "a/b", "A/b", long + "1", long + "2"} {
 		name := route{service: service}.consumerName()
-		require.NoError(t, contract.CheckName(name))
+		require.NoError(t, consumerinfo.CheckName(name))
 		require.NotContains(t, names, name)
 		names = append(names, name)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -14,7 +14,7 @@ import (
 // and dead letters are in PostgreSQL, under the name of its Model.
 type Definition struct {
 	readmodel.Projection
-	Kind contract.Kind
+	Kind consumerinfo.Kind
 	// Unverifiable means that the rows depend on more than the events, so they cannot be compared with the log.
 	Unverifiable bool
 	// IsOptional means that no request needs the consumer, so that a process is ready without it.
@@ -28,7 +28,7 @@ type Definition struct {
 }
 
 // IsIndex reports whether the consumer keeps its documents outside of PostgreSQL.
-func (d Definition) IsIndex() bool { return d.Kind == contract.Index }
+func (d Definition) IsIndex() bool { return d.Kind == consumerinfo.Index }
 
 // ModelsOf returns the read models of consumers.
 func ModelsOf(stored []Definition) (out []readmodel.ReadModel) {

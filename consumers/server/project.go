@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
@@ -129,12 +129,12 @@ func runningProjection(consumer *Versioned) Running {
 		Optional: driver.Degraded,
 	}
 	switch consumer.Kind() {
-	case contract.Subscriber:
+	case consumerinfo.Subscriber:
 		// No request reads from a subscriber, so its lag does not affect readiness. But a new subscriber starts at
 		// the end of the log. The process is therefore not ready until the subscriber has opened its partitions.
 		// Otherwise the subscriber would miss the events of the first commands.
 		running.Optional = driver.Opened
-	case contract.Index:
+	case consumerinfo.Index:
 		// The application works without an index. But the previous release must keep updating a custom index until
 		// this release has built its own version.
 		running.Optional = driver.OwnsActiveVersion

@@ -8,9 +8,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 )
 
 // openReactors creates the reactors and outbound topics. They run only in the "react" role. The "api" role creates
@@ -82,7 +82,7 @@ func ReactionIDs(all []Reactor, deadlines []Deadline, e *event.Envelope) (ids []
 		for commandType := range r.Targets {
 			firstID := reactors.CommandID(r.Name, e, commandType)
 			for n := range maxTracedCommands {
-				ids = append(ids, cause.IndexedID(firstID, n))
+				ids = append(ids, causation.IndexedID(firstID, n))
 			}
 		}
 	}

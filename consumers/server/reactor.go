@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 )
 
 // ReactorService is the name of the service that signs the commands of reactors and deadlines.
@@ -95,7 +95,7 @@ func ResolveReactor(spec reactor.Spec, types, logs []*aggregates.Type) (Reactor,
 		return Reactor{}, configErrorf("the reactor %s reacts to events of the type %s", resolved.Name, missing)
 	}
 
-	if err := contract.CheckBeginAt(resolved.BeginAt); err != nil {
+	if err := consumerinfo.CheckBeginAt(resolved.BeginAt); err != nil {
 		return Reactor{}, configErrorf("the reactor %s: %w", resolved.Name, err)
 	}
 
@@ -121,7 +121,7 @@ func (r Reactor) TargetLogs() (logs []string) {
 }
 
 // Effects describes the reactor for backups, restores and erasures.
-func (r Reactor) Effects() contract.Effects {
+func (r Reactor) Effects() consumerinfo.Effects {
 	commands := slices.Sorted(maps.Keys(r.Targets))
 	return reactors.Effects{Config: r.Configure(reactors.Config{}), Commands: commands}
 }
@@ -147,8 +147,8 @@ func (r Reactor) Configure(base reactors.Config) reactors.Config {
 
 // UnknownEffects returns a consumer of each kind that another release may run under a name. Those of the wrong kinds
 // have no pending work, except that the last one accepts the offsets of any kind.
-func UnknownEffects(name string) []contract.Effects {
-	return []contract.Effects{
+func UnknownEffects(name string) []consumerinfo.Effects {
+	return []consumerinfo.Effects{
 		subscribers.Effects{Spec: subscriber.Spec{Name: name}},
 		reactors.Effects{Config: reactors.Config{Name: name}},
 	}

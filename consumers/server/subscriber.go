@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/subscribers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // Subscriber is a subscriber with the projection that delivers its events.
@@ -66,7 +66,7 @@ func ResolveSubscriber(spec subscriber.Spec, types []*aggregates.Type) (Subscrib
 }
 
 // Effects describes the subscriber for backups, restores and erasures.
-func (s Subscriber) Effects() contract.Effects {
+func (s Subscriber) Effects() consumerinfo.Effects {
 	return subscribers.Effects{Spec: s.Spec, Reads: s.Projection.Wants}
 }
 
@@ -100,12 +100,12 @@ func checkSubscriber(spec subscriber.Spec, events []string) error {
 			"*decider.Forgotten")
 	}
 
-	return contract.CheckBeginAt(spec.BeginAt)
+	return consumerinfo.CheckBeginAt(spec.BeginAt)
 }
 
 // Definition returns the subscriber as a consumer of the role "project".
 func (s Subscriber) Definition() Definition {
-	return Definition{Projection: s.Projection, Kind: contract.Subscriber, Subscriber: &s.Spec}
+	return Definition{Projection: s.Projection, Kind: consumerinfo.Subscriber, Subscriber: &s.Spec}
 }
 
 // subscriberStore returns the store that turns the events of a subscriber into calls. It adapts runnerConfig to that.

@@ -5,7 +5,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 

@@ -13,19 +13,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // effectConsumer is a consumer that still gets the erased data of earlier events.
 type effectConsumer struct {
-	contract.Description
-	contract.Effects
+	consumerinfo.Description
+	consumerinfo.Effects
 }
 
 // effectConsumers returns the consumers with effects that match a condition.
-func (s service) effectConsumers(matches func(contract.Description) bool) (consumers []effectConsumer) {
+func (s service) effectConsumers(matches func(consumerinfo.Description) bool) (consumers []effectConsumer) {
 	for _, consumer := range s.Effects {
 		if description := consumer.Describe(); matches(description) {
 			consumers = append(consumers, effectConsumer{Description: description, Effects: consumer})
@@ -36,11 +36,11 @@ func (s service) effectConsumers(matches func(contract.Description) bool) (consu
 }
 
 // copiesData reports whether a consumer can copy data into other streams, where an erasure must find it.
-func copiesData(consumer contract.Description) bool { return len(consumer.Targets) > 0 }
+func copiesData(consumer consumerinfo.Description) bool { return len(consumer.Targets) > 0 }
 
 // forConsumers returns the system as consumers see it.
-func (a *attempt) forConsumers() contract.System {
-	return contract.System{
+func (a *attempt) forConsumers() consumerinfo.System {
+	return consumerinfo.System{
 		Prefix: a.Settings.General.Prefix,
 		Logs:   a.Program.ByName(),
 		Client: a.Client,
@@ -110,7 +110,7 @@ func (a *attempt) addUnerasedStreams(ctx context.Context, erased erasedEvents) e
 }
 
 // areReadBy reports whether a consumer reads a log with erased events.
-func (e erasedEvents) areReadBy(consumer contract.Description) bool {
+func (e erasedEvents) areReadBy(consumer consumerinfo.Description) bool {
 	for partition := range e.ends {
 		if consumer.ReadsAny(partition.log) {
 			return true
@@ -140,14 +140,16 @@ func (e erasedEvents) areNeededFor(consumer effectConsumer, envelope *event.Enve
 }
 
 // readsPersonalData reports whether a consumer reads a log with personal data.
-func (s service) readsPersonalData(consumer contract.Description) bool {
+func (s service) readsPersonalData(consumer consumerinfo.Description) bool {
 	return consumer.ReadsAny(s.Program.PersonalLogs()...)
 }
 
 // awaitReactors waits until the reactors have handled the events with the target's data, and until their commands are
 // decided. It sets a.copying.
 func (a *attempt) awaitReactors(ctx, waitCtx context.Context) (err error) {
-	consumers := a.effectConsumers(func(c contract.Description) bool { return copiesData(c) && a.readsPersonalData(c) })
+	consumers := a.effectConsumers(func(c consumerinfo.Description) bool {
+		return copiesData(c) && a.readsPersonalData(c)
+	})
 	if len(consumers) == 0 {
 		return nil
 	}
@@ -183,7 +185,7 @@ func (a *attempt) awaitConsumers(
 func (a *attempt) findBusy(
 	ctx context.Context, consumers []effectConsumer, events func() (erasedEvents, error),
 ) (busy []string, err error) {
-	works := make([]contract.Pending, len(consumers))
+	works := make([]consumerinfo.Pending, len(consumers))
 	for i, consumer := range consumers {
 		if works[i], err = consumer.Pending(ctx, a.forConsumers()); err != nil {
 			return nil, fmt.Errorf("read the progress of %s: %w", consumer.Name, err)
@@ -214,7 +216,7 @@ var errUnfinished = errors.New("found an unfinished event")
 // hasFinished reports whether a consumer has no work left for the erased events. Its lag and its dead letters in other
 // streams do not matter, so the function reads the events in question.
 func (a *attempt) hasFinished(
-	ctx context.Context, consumer effectConsumer, work contract.Pending, erased erasedEvents,
+	ctx context.Context, consumer effectConsumer, work consumerinfo.Pending, erased erasedEvents,
 ) (bool, error) {
 	for partition, end := range erased.ends {
 		if !consumer.ReadsAny(partition.log) {

@@ -9,12 +9,12 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/erasure"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // logPartition is a partition of the events topic of a log.
@@ -77,14 +77,14 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 // erasingConsumers returns the consumers that pass the erasures of the target's streams on to other systems: the
 // subscribers that store personal data, and the outbound topics with a handler for Forgotten.
 func (a *attempt) erasingConsumers() []effectConsumer {
-	return a.effectConsumers(func(consumer contract.Description) bool {
+	return a.effectConsumers(func(consumer consumerinfo.Description) bool {
 		wantsForgotten := func(s erasure.Stream) bool { return a.wantsForgotten(consumer, s) }
 		return consumer.PassesErasures && slices.ContainsFunc(a.streams, wantsForgotten)
 	})
 }
 
 // wantsForgotten reports whether a consumer handles the Forgotten events in the log of a stream.
-func (a *attempt) wantsForgotten(consumer contract.Description, stream erasure.Stream) bool {
+func (a *attempt) wantsForgotten(consumer consumerinfo.Description, stream erasure.Stream) bool {
 	address, known := a.addressOf(a.target.Tenant, stream)
 	return known && consumer.Wants(address.Log(), personal.ForgottenType)
 }
@@ -113,7 +113,7 @@ func (a *attempt) erasingConsumersBehind(ctx context.Context) (behind []Pending,
 }
 
 // unhandledErasure returns the step that is pending while a consumer has not handled a Forgotten event.
-func unhandledErasure(consumer contract.Description) Pending {
+func unhandledErasure(consumer consumerinfo.Description) Pending {
 	return Pending{
 		Kind:     strings.ReplaceAll(consumer.Kind.Noun(), " ", "_"),
 		Consumer: consumer.Name,
@@ -123,7 +123,9 @@ func unhandledErasure(consumer contract.Description) Pending {
 }
 
 // isUnhandled reports whether the Forgotten event of a stream is among the unfinished work of a consumer.
-func (a *attempt) isUnhandled(consumer contract.Description, work contract.Pending, stream erasure.Stream) bool {
+func (a *attempt) isUnhandled(
+	consumer consumerinfo.Description, work consumerinfo.Pending, stream erasure.Stream,
+) bool {
 	if stream.Version == 0 || !a.wantsForgotten(consumer, stream) {
 		return false
 	}
@@ -131,7 +133,7 @@ func (a *attempt) isUnhandled(consumer contract.Description, work contract.Pendi
 	address, _ := a.addressOf(a.target.Tenant, stream) // wantsForgotten has found the aggregate type
 	forgotten := event.Position{Aggregate: address.Log(), Partition: stream.Partition, Offset: stream.Offset}
 	next, _ := work.Next(forgotten)
-	isForgotten := func(unfinished contract.PendingEvent) bool { return unfinished.Event == forgotten }
+	isForgotten := func(unfinished consumerinfo.PendingEvent) bool { return unfinished.Event == forgotten }
 	isUnread := next <= stream.Offset
 	return isUnread || slices.ContainsFunc(work.Events, isForgotten)
 }
@@ -242,7 +244,7 @@ var unfinishedStates = []jobs.State{jobs.Waiting, jobs.Blocked, jobs.Dead}
 // currentDeadLetters returns the dead letters of the program's consumers of events, except those of retired versions,
 // which nobody can retry.
 func (s service) currentDeadLetters(ctx context.Context) ([]jobs.Job, error) {
-	kinds := map[string]contract.Kind{}
+	kinds := map[string]consumerinfo.Kind{}
 	for _, consumer := range s.Consumers.Consumers {
 		kinds[consumer.Name()] = consumer.Kind()
 	}
@@ -251,8 +253,8 @@ func (s service) currentDeadLetters(ctx context.Context) ([]jobs.Job, error) {
 	err := s.Consumers.EachJob(ctx, jobs.Filter{States: unfinishedStates}, func(job jobs.Job) {
 		// Only a subscriber has waiting jobs that have never failed. The others are dead letters that are retried.
 		kind, isInProgram := kinds[job.Consumer]
-		isOrdinary := kind == contract.Subscriber && job.State == jobs.Waiting
-		if isInProgram && kind != contract.Inbound && !isOrdinary {
+		isOrdinary := kind == consumerinfo.Subscriber && job.State == jobs.Waiting
+		if isInProgram && kind != consumerinfo.Inbound && !isOrdinary {
 			letters = append(letters, job)
 		}
 	})

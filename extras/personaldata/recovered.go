@@ -11,7 +11,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/erasure"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -78,7 +78,7 @@ func (s service) lostEventRemainders(ctx context.Context) ([]Remainder, error) {
 	}
 
 	// The copies that reactors have made are in streams, where an erasure finds them.
-	passesDataOn := func(c contract.Description) bool { return !copiesData(c) && c.ReadsAny(logs...) }
+	passesDataOn := func(c consumerinfo.Description) bool { return !copiesData(c) && c.ReadsAny(logs...) }
 	var names []string
 	for _, consumer := range s.effectConsumers(passesDataOn) {
 		names = append(names, consumer.Name)

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 )
 
 // An erased key is retained for the consumers with effects (personal.ForEffects). It is destroyed when an erasure sees
@@ -64,7 +64,9 @@ func (a *attempt) awaitDeliveries(ctx, waitCtx context.Context) (err error) {
 	}
 
 	erased := a.erasedEvents()
-	consumers := a.effectConsumers(func(c contract.Description) bool { return !copiesData(c) && erased.areReadBy(c) })
+	consumers := a.effectConsumers(func(c consumerinfo.Description) bool {
+		return !copiesData(c) && erased.areReadBy(c)
+	})
 	events := func() (erasedEvents, error) { return erased, nil }
 
 	// A subscriber that erases cannot wait for itself. If it still needs the keys, they stay until they expire.

@@ -19,10 +19,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 const (
@@ -43,7 +43,7 @@ func consumers(p *program.Program, settings *config.Settings) []consumerserver.D
 	projection := erasure.Projection(namesOf(settings), p.Open())
 	return []consumerserver.Definition{{
 		Projection:   projection,
-		Kind:         contract.Projection,
+		Kind:         consumerinfo.Projection,
 		Unverifiable: true,
 		Off:          len(projection.Aggregates) == 0,
 	}}

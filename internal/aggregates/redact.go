@@ -2,7 +2,7 @@ package aggregates
 
 import (
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 )
 
 // Redact prepares an error of code that has seen the type's commands, events or states for a log or a dead letter,

@@ -10,11 +10,11 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // servers start the servers that features provide.
@@ -59,7 +59,7 @@ func (s servers) start(ctx context.Context) (notes []string, err error) {
 type features struct {
 	extensions []program.Extension
 
-	verifiers      []auth.Verifier
+	verifiers      []authn.Verifier
 	vault          program.Vault
 	schemaRegistry *serde.Client
 	sinks          map[string]consumerserver.Sink

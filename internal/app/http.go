@@ -16,14 +16,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // newPublicPort creates what the handlers on the public port share.
-func (a *App) newPublicPort(env *process.Env, ports *ports, verifiers []auth.Verifier) (program.PublicPort, error) {
+func (a *App) newPublicPort(env *process.Env, ports *ports, verifiers []authn.Verifier) (program.PublicPort, error) {
 	streams, err := openStreams(env)
 	if err != nil {
 		return program.PublicPort{}, err
@@ -65,10 +65,10 @@ func openStreams(env *process.Env) (*sse.Streams, error) {
 
 // newAuthenticator returns the authenticator for requests on the public port. It accepts the tokens that the verifiers
 // accept. It also uses the application's Login function or, if there is none, accepts the operator's token.
-func (a *App) newAuthenticator(verifiers []auth.Verifier) (auth.Authenticator, error) {
+func (a *App) newAuthenticator(verifiers []authn.Verifier) (authn.Authenticator, error) {
 	settings := a.settings
 	login := a.options.Login
-	cfg := auth.Config{Verifiers: verifiers, Login: login}
+	cfg := authn.Config{Verifiers: verifiers, Login: login}
 	if login == nil {
 		cfg.Operator = secret.Of(settings.Client.Token)
 		cfg.Service = program.CommandLine
@@ -92,7 +92,7 @@ func (a *App) newAuthenticator(verifiers []auth.Verifier) (auth.Authenticator, e
 			event.ErrConfig, strings.Join(alternatives, ", or "))
 	}
 
-	authenticator, err := auth.New(cfg)
+	authenticator, err := authn.New(cfg)
 	if err != nil {
 		return nil, settings.InvalidValue("token", err)
 	}
@@ -112,14 +112,14 @@ func handlersOf(backends []program.Backend) map[string]http.Handler {
 
 // withoutGateway returns the handler of the public port for a process without the role "gateway".
 func withoutGateway(env *process.Env, backends []program.Backend) (http.Handler, error) {
-	origins, err := auth.NewOrigins(env.Settings.Roles.Origins)
+	origins, err := authn.NewOrigins(env.Settings.Roles.Origins)
 	if err != nil {
 		return nil, env.Settings.InvalidValue("http.origins", err)
 	}
 
 	direct := router{backends: backends}
 	direct.api, _ = handlersOf(backends)[config.RoleAPI].(*apiserver.API)
-	return origins.Protect(auth.Trust(env.Keys, env.Log, direct), direct.isPublicRoute), nil
+	return origins.Protect(authn.Trust(env.Keys, env.Log, direct), direct.isPublicRoute), nil
 }
 
 // router passes requests directly to the backends of the process.

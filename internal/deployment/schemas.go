@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

@@ -3,7 +3,7 @@ package jobs
 import (
 	"fmt"
 
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 )
 
 // Verb is what an operator has asked for. Besides the constants, it can be the name of any subcommand, such as

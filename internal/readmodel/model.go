@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 )
 
 // ReadModel defines the tables of a read model, and how events change them. Each version of a read model (see package
@@ -157,7 +157,7 @@ func CheckModel(model ReadModel) error {
 	switch {
 	case model == nil:
 		return fmt.Errorf("%w: the read model is nil", event.ErrConfig)
-	case contract.CheckName(model.Name()) != nil:
+	case consumerinfo.CheckName(model.Name()) != nil:
 		return fmt.Errorf("%w: read model name %q must be lower case letters, digits and underscores",
 			event.ErrConfig, model.Name())
 	case model.SchemaVersion() < 1:

@@ -14,7 +14,7 @@ import (
 type (
 	// Publisher writes encoded commands to their topics, and waits for their outcomes. It neither prepares nor signs
 	// them.
-	Publisher = publisher.Publisher
+	Publisher = publisher.KafkaTransport
 	// PublisherConfig configures a Publisher.
 	PublisherConfig = publisher.Config
 )

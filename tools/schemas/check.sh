@@ -5,7 +5,7 @@ set -eu
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
-for module in schemas internal/schemas examples/shop examples/school; do
+for module in schemas auth/accounts/internal/schemas internal/testkit/schemas examples/shop examples/school; do
   $BUF lint "$module"
   mkdir -p "$tmp/fresh/$module"
   cp -R "$module/." "$tmp/fresh/$module"
@@ -23,7 +23,7 @@ if [ -z "$against" ]; then
   exit
 fi
 mkdir "$tmp/old"
-git archive --output "$tmp/old.tar" "$against" schemas internal/schemas examples/shop examples/school
+git archive --output "$tmp/old.tar" "$against" schemas auth/accounts/internal/schemas internal/testkit/schemas examples/shop examples/school
 tar -xf "$tmp/old.tar" -C "$tmp/old"
 mkdir -p "$tmp/old/internal/testkit"
 cp -R internal/testkit/freight internal/testkit/hotel "$tmp/old/internal/testkit" # buf.yaml names them
@@ -34,7 +34,7 @@ cp -R docs/examples/depot docs/examples/ticket "$tmp/old/docs/examples" # buf.ya
 mkdir "$tmp/old/dist"
 cp -R dist/third_party "$tmp/old/dist"
 cp buf.yaml "$tmp/old"
-for module in schemas internal/schemas examples/shop examples/school; do
+for module in schemas auth/accounts/internal/schemas internal/testkit/schemas examples/shop examples/school; do
   $BUF breaking "$module" --against "$tmp/old/$module" || {
     echo "The schemas cannot read all data of $against." >&2
     exit 1

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
@@ -40,7 +40,7 @@ func Part() cqrsflow.Part {
 		Name:       "experiments",
 		Aggregates: []*aggregates.Type{aggregate},
 		Consumers: func(p *program.Program, _ *config.Settings) []consumerserver.Definition {
-			return []consumerserver.Definition{{Projection: projection(p.Open()), Kind: contract.Projection}}
+			return []consumerserver.Definition{{Projection: projection(p.Open()), Kind: consumerinfo.Projection}}
 		},
 		Routes: routes,
 		Commands: func(*program.Program) []program.Command {

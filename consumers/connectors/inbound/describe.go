@@ -6,20 +6,20 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // describe implements program.Feature.Describe.
-func describe(prog *program.Program) (all []contract.Description) {
+func describe(prog *program.Program) (all []consumerinfo.Description) {
 	for _, spec := range program.Items[Spec](prog) {
-		all = append(all, contract.Description{
+		all = append(all, consumerinfo.Description{
 			Name:                 spec.Name,
-			Kind:                 contract.Inbound,
+			Kind:                 consumerinfo.Inbound,
 			Service:              spec.service(),
 			Commands:             spec.On.commands,
 			StoresForeignRecords: true,
-			Copies: contract.Copies{
+			Copies: consumerinfo.Copies{
 				Place: "inbound-topics",
 				Item:  spec.Name,
 				Format: "The topics of inbounds (%s) belong to other teams, and keep their records. Ask these teams " +

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -35,7 +35,7 @@ func validate(prog *program.Program) error {
 
 // check validates the spec.
 func (s Spec) check(prog *program.Program) error {
-	if err := cmp.Or(prog.CheckConsumerName(s.Name), contract.CheckBeginAt(s.BeginAt)); err != nil {
+	if err := cmp.Or(prog.CheckConsumerName(s.Name), consumerinfo.CheckBeginAt(s.BeginAt)); err != nil {
 		return err
 	}
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 )
 
@@ -67,8 +67,8 @@ func (s Spec) findMistake() error {
 	switch {
 	case foreigntopic.CheckName(s.Topic) != nil:
 		return fmt.Errorf("its Topic is %q; use 1 to 249 letters, digits, dots, dashes and underscores", s.Topic)
-	case contract.CheckBeginAt(s.BeginAt) != nil:
-		return contract.CheckBeginAt(s.BeginAt)
+	case consumerinfo.CheckBeginAt(s.BeginAt) != nil:
+		return consumerinfo.CheckBeginAt(s.BeginAt)
 	case len(s.On) == 0:
 		return errors.New("it publishes nothing: On is empty")
 	case s.Encoding != "" && s.Encoding != JSON && s.Encoding != Protobuf:

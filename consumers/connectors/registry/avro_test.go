@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry/avro"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 )
 
 func avroLong(n int64) []byte { return binary.AppendVarint(nil, n) }

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry/avro"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 )
 
 // item is the content of both Added and Removed, so only the branch of a union tells the two apart.

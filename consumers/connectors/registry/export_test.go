@@ -3,7 +3,7 @@ package registry
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 )
 
 // ProtobufCodecOf returns the codec for the type of a message, which need not be generated.

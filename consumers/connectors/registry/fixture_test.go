@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 )
 
 // fixture is a registry in memory, with a client that only reads.

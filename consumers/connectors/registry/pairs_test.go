@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry/avro"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 )
 
 // generatedPair is a record of Confluent's Python client with a random schema, and a reader's schema that was derived

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/protofile"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 

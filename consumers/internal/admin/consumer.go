@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -19,7 +19,7 @@ import (
 // A consumer that keeps its jobs outside of package jobqueue also implements JobSource.
 type Consumer interface {
 	Name() string
-	Kind() contract.Kind
+	Kind() consumerinfo.Kind
 	// Groups returns the consumer groups whose offsets must be kept during a pause, and deleted with the consumer.
 	Groups() []consumerstate.Group
 	// Status measures the progress. Admin completes the name, the kind, the state, the pause and the total lag, and the

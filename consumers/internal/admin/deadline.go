@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -22,7 +22,7 @@ type Deadline struct {
 func (d Deadline) Name() string { return d.Scheduler.Deadline.Name() }
 
 // Kind implements Consumer.
-func (Deadline) Kind() contract.Kind { return contract.Deadline }
+func (Deadline) Kind() consumerinfo.Kind { return consumerinfo.Deadline }
 
 // Groups implements Consumer.
 func (Deadline) Groups() []consumerstate.Group { return nil }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -23,7 +23,7 @@ type JobSource interface {
 
 // isQueued reports whether the jobs of a consumer are rows of package jobqueue.
 func isQueued(consumer Consumer) bool {
-	return consumer.Kind() == contract.Subscriber || consumer.Kind() == contract.Inbound
+	return consumer.Kind() == consumerinfo.Subscriber || consumer.Kind() == consumerinfo.Inbound
 }
 
 // sourceOf returns the jobs of a consumer, or nil if its kind has none.

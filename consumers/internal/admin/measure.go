@@ -14,7 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -119,14 +119,14 @@ func (m *Measurement) readEnds(ctx context.Context) (err error) {
 func (m *Measurement) readGroups(ctx context.Context) (err error) {
 	withOffsets := slices.Clone(m.Groups)
 	for _, consumer := range m.Consumers {
-		if consumer.Kind() == contract.Reactor || consumer.Kind() == contract.Outbound {
+		if consumer.Kind() == consumerinfo.Reactor || consumer.Kind() == consumerinfo.Outbound {
 			withOffsets = append(withOffsets, consumer.Groups()[0].ID)
 		}
 	}
 
 	ids := slices.Clone(withOffsets)
 	for _, progress := range m.progress {
-		ids = append(ids, contract.GroupID(m.admin.Prefix, progress.Consumer, progress.Version))
+		ids = append(ids, consumerinfo.GroupID(m.admin.Prefix, progress.Consumer, progress.Version))
 	}
 
 	slices.Sort(ids)
@@ -196,7 +196,7 @@ func (m *Measurement) Statuses(ctx context.Context) ([]operator.ConsumerStatus, 
 // status is also shown without that number.
 func (m *Measurement) countRefused(ctx context.Context, consumer Consumer) int {
 	const period, timeout = 24 * time.Hour, 2 * time.Second
-	if consumer.Kind() != contract.Reactor || m.admin.Store == nil {
+	if consumer.Kind() != consumerinfo.Reactor || m.admin.Store == nil {
 		return 0
 	}
 

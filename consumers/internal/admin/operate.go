@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -136,16 +136,20 @@ func (a *Admin) Resume(ctx context.Context, request operator.ResumeRequest) (ope
 }
 
 // repetitions says what the consumers of each kind may repeat after a loss.
-var repetitions = map[contract.Kind]string{
-	contract.Subscriber: "It may repeat the calls to other systems that it made before the loss. `jobs list` shows " +
+var repetitions = map[consumerinfo.Kind]string{
+	consumerinfo.Subscriber: "It may repeat the calls to other systems that it made before the loss. `jobs list` " +
+		"shows " +
 		"the waiting and the dropped jobs; drop those that must not be repeated. A backup or a copy of the log lacks " +
 		"the later drops. If PostgreSQL has lost jobs, the subscriber also needs a `consumer seek`.",
-	contract.Reactor: "It may send commands again whose events were lost, or that were rejected or dropped. Their " +
+	consumerinfo.Reactor: "It may send commands again whose events were lost, or that were rejected or dropped. " +
+		"Their " +
 		"new events are new inputs for all consumers.",
-	contract.Outbound: "It may publish records again, and an event that is recorded again gets a new ID.",
-	contract.Inbound: "It may read records again whose events were lost, or that were rejected. Their new events are " +
+	consumerinfo.Outbound: "It may publish records again, and an event that is recorded again gets a new ID.",
+	consumerinfo.Inbound: "It may read records again whose events were lost, or that were rejected. Their new " +
+		"events are " +
 		"new inputs for all consumers. A backup or a copy of the log lacks the later drops.",
-	contract.Deadline: "It sends the commands of all streams that are due, also if their events or the events that " +
+	consumerinfo.Deadline: "It sends the commands of all streams that are due, also if their events or the events " +
+		"that " +
 		"ended the deadline were lost.",
 }
 
@@ -155,7 +159,7 @@ func describeRepetitions(status operator.ConsumerStatus) string {
 		return ""
 	}
 
-	kind := contract.Kind(status.Kind)
+	kind := consumerinfo.Kind(status.Kind)
 	return fmt.Sprintf("The %s %s is paused, because %s. Lag: %d; waiting: %d; dead letters: %d. %s",
 		kind.Noun(), status.Name, status.Pause.Loss, status.Lag, status.Waiting, status.DeadLettered, repetitions[kind])
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -41,12 +41,12 @@ func (a *Admin) NewTransactional(reactor *reactors.Reactor) *Transactional {
 func (t *Transactional) Name() string { return t.reactor.Name() }
 
 // Kind implements Consumer.
-func (t *Transactional) Kind() contract.Kind {
+func (t *Transactional) Kind() consumerinfo.Kind {
 	if t.reactor.Topic() != "" {
-		return contract.Outbound
+		return consumerinfo.Outbound
 	}
 
-	return contract.Reactor
+	return consumerinfo.Reactor
 }
 
 // Groups implements Consumer.
@@ -131,7 +131,7 @@ func (t *Transactional) Report() Report {
 func (t *Transactional) Seek(ctx context.Context, request seek.Request) (operator.SeekPlan, error) {
 	defer t.expire()
 	plan, err := t.reactor.Seek(ctx, request)
-	if plan.Repeats > 0 && t.Kind() == contract.Outbound {
+	if plan.Repeats > 0 && t.Kind() == consumerinfo.Outbound {
 		plan.Note("The records are published again to %s, after the existing ones. CloudEvents keep their IDs, so a "+
 			"reader that removes duplicates by ID ignores the new records, even if the data has been corrected.",
 			t.reactor.Topic())

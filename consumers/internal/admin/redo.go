@@ -11,17 +11,19 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // A redo repeats finished events of a subscriber or a reactor, and moves no position. A plan is only a list of events:
 // the confirmation reads them from the log again, and makes the same checks as the plan.
 
-func canRedo(kind contract.Kind) bool { return kind == contract.Subscriber || kind == contract.Reactor }
+func canRedo(kind consumerinfo.Kind) bool {
+	return kind == consumerinfo.Subscriber || kind == consumerinfo.Reactor
+}
 
 // redoPrefix begins the revisions of a redo, so that a request cannot use up the revision of a job.
 const redoPrefix = "redo-"
@@ -50,7 +52,7 @@ func (r *redo) open(ctx context.Context) error {
 	case !canRedo(consumer.Kind()):
 		return fmt.Errorf("%w: %s is no subscriber or reactor; a read model repeats events with `projection rebuild`, "+
 			"and an inbound or outbound topic with `consumer seek`", event.ErrInvalid, r.name)
-	case consumer.Kind() == contract.Reactor:
+	case consumer.Kind() == consumerinfo.Reactor:
 		r.engine, err = newReactorRedo(ctx, consumer.(*Transactional))
 	default:
 		r.engine, err = newSubscriberRedo(ctx, consumer.(*Versioned))

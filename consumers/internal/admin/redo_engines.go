@@ -12,11 +12,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -73,7 +73,7 @@ func (r reactorRedo) check(ctx context.Context, events []*event.Envelope) (map[*
 }
 
 func (r reactorRedo) hasCaused(e *event.Envelope, outcome *wire.Outcome) bool {
-	firstID, _ := cause.SplitID(outcome.CommandID)
+	firstID, _ := causation.SplitID(outcome.CommandID)
 	return firstID == reactors.CommandID(r.Name(), e, outcome.Command)
 }
 
@@ -159,7 +159,7 @@ func (s subscriberRedo) check(ctx context.Context, events []*event.Envelope) (ma
 }
 
 func (s subscriberRedo) hasCaused(e *event.Envelope, outcome *wire.Outcome) bool {
-	return outcome.CommandID == cause.UnkeyedID(s.Name(), e, outcome.Address())
+	return outcome.CommandID == causation.UnkeyedID(s.Name(), e, outcome.Address())
 }
 
 func (subscriberRedo) notes() []string {
@@ -195,7 +195,7 @@ func (s subscriberRedo) apply(ctx context.Context, events []*event.Envelope) err
 // countInGroup adds new jobs to the summary in the consumer group, so that their loss with PostgreSQL is noticed. A
 // subscriber that runs does that itself.
 func (s subscriberRedo) countInGroup(ctx context.Context, events []*event.Envelope) error {
-	group := s.groupID(contract.EffectVersion)
+	group := s.groupID(consumerinfo.EffectVersion)
 	fetched, err := s.admin.Kafka.FetchOffsets(ctx, group)
 	if err := cmp.Or(err, fetched.Error()); groupUnavailable(err) {
 		return fmt.Errorf("%w: read the offsets of %s: %w", event.ErrUnavailable, group, err)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -43,7 +43,7 @@ func TestARedoTakesItsEventsFromTheLog(t *testing.T) {
 	c.redo = redo{
 		admin:     admin,
 		name:      "mails",
-		engine:    subscriberRedo{Versioned: admin.NewVersioned(contract.Subscriber, nil, cfg)},
+		engine:    subscriberRedo{Versioned: admin.NewVersioned(consumerinfo.Subscriber, nil, cfg)},
 		isVisible: func(subject jobs.Subject) bool { return subject.Stream != "hidden" },
 	}
 

@@ -13,13 +13,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -136,7 +136,7 @@ func (a *Admin) causedBy(
 	commandTypes := map[string]bool{}
 	withoutCause := map[string]bool{} // by the first ID of a group of commands
 	for _, rejection := range rejections {
-		firstID, _ := cause.SplitID(rejection.CommandID)
+		firstID, _ := causation.SplitID(rejection.CommandID)
 		withoutCause[firstID] = true
 		commandTypes[rejection.Command] = true
 	}
@@ -161,7 +161,7 @@ func (a *Admin) causedBy(
 	}
 
 	return slices.DeleteFunc(rejections, func(rejection readstore.Refusal) bool {
-		firstID, _ := cause.SplitID(rejection.CommandID)
+		firstID, _ := causation.SplitID(rejection.CommandID)
 		return withoutCause[firstID]
 	}), nil
 }

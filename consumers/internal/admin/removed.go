@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 )
 
 // removedCheckInterval is how often a process checks whether another process still writes a removed projection.
@@ -28,7 +28,7 @@ func (a *Admin) findRemoved(
 
 	ids := make([]string, len(versions))
 	for i, version := range versions {
-		ids[i] = contract.GroupID(a.Prefix, version.Consumer, version.Version)
+		ids[i] = consumerinfo.GroupID(a.Prefix, version.Consumer, version.Version)
 	}
 
 	groups, err := describeGroups(ctx, a.Kafka, ids)
@@ -109,13 +109,13 @@ func (a *Admin) RemovedVersioned(ctx context.Context) (removed []Consumer, err e
 	return removed, err
 }
 
-func removedKind(version postgres.StoredVersion) contract.Kind {
+func removedKind(version postgres.StoredVersion) consumerinfo.Kind {
 	switch {
 	case version.IsSubscriber:
-		return contract.Subscriber
+		return consumerinfo.Subscriber
 	case version.IsMirror:
-		return contract.Index
+		return consumerinfo.Index
 	}
 
-	return contract.Projection
+	return consumerinfo.Projection
 }

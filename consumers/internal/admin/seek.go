@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -39,7 +39,7 @@ func (a *Admin) Seek(ctx context.Context, request operator.SeekRequest) (operato
 
 		plan, err = planSeek(ctx, consumer, planned) // The consumer may have advanced until it stopped.
 	}
-	if err == nil && consumer.Kind() == contract.Reactor {
+	if err == nil && consumer.Kind() == consumerinfo.Reactor {
 		plan.Rejected, err = a.findRejected(ctx, request.Consumer, plan)
 	}
 	if err != nil || !request.Yes {
@@ -109,7 +109,7 @@ const (
 )
 
 // explain adds the notes that all kinds of consumers share.
-func (a *Admin) explain(plan *operator.SeekPlan, request seek.Request, kind contract.Kind) {
+func (a *Admin) explain(plan *operator.SeekPlan, request seek.Request, kind consumerinfo.Kind) {
 	if at := request.To.Time; !at.IsZero() { // This reveals a wrong date or time zone.
 		plan.Note("The time is %s, which was %v ago.",
 			at.UTC().Format(time.RFC3339), a.Now().Sub(at).Round(time.Second))
@@ -123,13 +123,13 @@ func (a *Admin) explain(plan *operator.SeekPlan, request seek.Request, kind cont
 		plan.Note("The %d events or records that were dropped stay dropped.", plan.Dropped)
 	}
 
-	if plan.Repeats == 0 || kind == contract.Outbound {
+	if plan.Repeats == 0 || kind == consumerinfo.Outbound {
 		return
 	}
 
 	plan.Note(noteRepeatedCommands)
 	plan.Note(noteNewCommands)
-	if kind == contract.Reactor {
+	if kind == consumerinfo.Reactor {
 		plan.Note(noteUnknownRejections)
 	}
 	if plan.Rejected != nil {

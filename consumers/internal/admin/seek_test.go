@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -24,16 +24,20 @@ func (c plannedConsumer) Seek(context.Context, seek.Request) (operator.SeekPlan,
 func TestASeekDoesNotReplaceARedo(t *testing.T) {
 	back := operator.Move{From: new(int64(5)), Repeats: 5}
 	for name, test := range map[string]struct {
-		kind      contract.Kind
+		kind      consumerinfo.Kind
 		move      operator.Move
 		isRefused bool
 	}{
-		"a subscriber goes back":      {contract.Subscriber, back, true},
-		"a reactor goes back":         {contract.Reactor, back, true},
-		"an outbound topic goes back": {contract.Outbound, back, false},
-		"an inbound topic goes back":  {contract.Inbound, back, false},
-		"a position was lost":         {contract.Reactor, operator.Move{Repeats: 5}, false},
-		"a subscriber skips":          {contract.Subscriber, operator.Move{From: back.From, To: 9, Skips: 4}, false},
+		"a subscriber goes back":      {consumerinfo.Subscriber, back, true},
+		"a reactor goes back":         {consumerinfo.Reactor, back, true},
+		"an outbound topic goes back": {consumerinfo.Outbound, back, false},
+		"an inbound topic goes back":  {consumerinfo.Inbound, back, false},
+		"a position was lost":         {consumerinfo.Reactor, operator.Move{Repeats: 5}, false},
+		"a subscriber skips": {
+			consumerinfo.Subscriber,
+			operator.Move{From: back.From, To: 9, Skips: 4},
+			false,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := planSeek(t.Context(), plannedConsumer{&Versioned{kind: test.kind}, test.move}, seek.Request{})

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
@@ -54,7 +54,7 @@ func TestAReadModelDoesNotDropAnErasure(t *testing.T) {
 	events := log.Append(t, "order",
 		logtest.Raw("o-1", "order.v1.OrderPaid", []byte{}), logtest.Raw("o-2", personal.ForgottenType, []byte{}))
 	admin := &Admin{Logs: []string{"order"}, Client: log.Admin, Kafka: kadm.NewClient(log.Admin)}
-	stored := admin.NewVersioned(contract.Projection, nil, runner.Config{Name: "orders"})
+	stored := admin.NewVersioned(consumerinfo.Projection, nil, runner.Config{Name: "orders"})
 	deadAt := func(id jobs.ID, offset int64) jobs.Job {
 		subject := jobs.Subject{Source: jobs.SourceEvents, Log: "order", Offset: offset}
 		return jobs.Job{Ref: jobs.Ref{ID: id}, Subject: subject, State: jobs.Dead}

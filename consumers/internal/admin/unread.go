@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -64,7 +64,7 @@ func readsEvents(status operator.ConsumerStatus, log string) bool {
 
 // nextEventOffset returns the offset at which a consumer continues in a partition of events, or 0 if it has none.
 func (m *Measurement) nextEventOffset(consumer Consumer, log string, partition int32) int64 {
-	if consumer.Kind() == contract.Reactor || consumer.Kind() == contract.Outbound {
+	if consumer.Kind() == consumerinfo.Reactor || consumer.Kind() == consumerinfo.Outbound {
 		committed, _ := m.offsets[consumer.Groups()[0].ID].Fetched.Lookup(m.topicsOf(log).Events, partition)
 		return max(0, committed.At)
 	}

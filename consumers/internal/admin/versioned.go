@@ -13,11 +13,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -38,13 +38,13 @@ type Versioned struct {
 	IsOptional bool
 
 	admin *Admin
-	kind  contract.Kind
+	kind  consumerinfo.Kind
 	// removedVersions are the versions of a consumer that was removed from the program.
 	removedVersions []int
 }
 
 // NewVersioned returns a Versioned without a Driver.
-func (a *Admin) NewVersioned(kind contract.Kind, store rebuild.Store, cfg runner.Config) *Versioned {
+func (a *Admin) NewVersioned(kind consumerinfo.Kind, store rebuild.Store, cfg runner.Config) *Versioned {
 	return &Versioned{Store: store, Runner: cfg, admin: a, kind: kind}
 }
 
@@ -52,13 +52,13 @@ func (a *Admin) NewVersioned(kind contract.Kind, store rebuild.Store, cfg runner
 func (s *Versioned) Name() string { return s.Runner.Name }
 
 // Kind implements Consumer.
-func (s *Versioned) Kind() contract.Kind { return s.kind }
+func (s *Versioned) Kind() consumerinfo.Kind { return s.kind }
 
 // Groups implements Consumer. The offsets of a read model need not be kept, because nothing reads them.
 func (s *Versioned) Groups() (groups []consumerstate.Group) {
 	versions := s.removedVersions
 	if !s.kind.IsReadModel() {
-		versions = []int{contract.EffectVersion}
+		versions = []int{consumerinfo.EffectVersion}
 	}
 
 	for _, version := range versions {
@@ -69,14 +69,14 @@ func (s *Versioned) Groups() (groups []consumerstate.Group) {
 }
 
 func (s *Versioned) groupID(version int) string {
-	return contract.GroupID(s.admin.Prefix, s.Name(), version)
+	return consumerinfo.GroupID(s.admin.Prefix, s.Name(), version)
 }
 
 // Status implements Consumer.
 func (s *Versioned) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	status := operator.ConsumerStatus{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
 	s.addProgress(ctx, m, &status)
-	if s.kind == contract.Subscriber && m.IsFresh && m.state.Pauses[s.Name()].Loss != "" {
+	if s.kind == consumerinfo.Subscriber && m.IsFresh && m.state.Pauses[s.Name()].Loss != "" {
 		status.Problem = s.findDoubt(ctx)
 	}
 
@@ -248,8 +248,8 @@ func (s *Versioned) Seek(ctx context.Context, request seek.Request) (operator.Se
 
 func (s *Versioned) subscriberConfig(ctx context.Context) (cfg runner.Config, err error) {
 	cfg = s.Runner
-	cfg.Version = contract.EffectVersion
-	cfg.Sink, err = s.Store.Prepare(ctx, contract.EffectVersion)
+	cfg.Version = consumerinfo.EffectVersion
+	cfg.Sink, err = s.Store.Prepare(ctx, consumerinfo.EffectVersion)
 	return cfg, err
 }
 

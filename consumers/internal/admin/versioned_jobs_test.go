@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -31,7 +31,7 @@ func TestADropOfAReadModelSurvivesAFailover(t *testing.T) {
 	_, err = kadm.NewClient(log.Admin).CreateTopic(ctx, 1, 1, nil, topology.OperationsTopic("shop"))
 	require.NoError(t, err)
 	admin := &Admin{Store: store, Operations: operations.New(log.Admin, log.Client(), "shop")}
-	stored := admin.NewVersioned(contract.Projection, nil, runner.Config{Name: "history"})
+	stored := admin.NewVersioned(consumerinfo.Projection, nil, runner.Config{Name: "history"})
 	_, err = store.Pool().Exec(ctx,
 		`INSERT INTO {meta}.dead_letters VALUES ('history', 1, 'order', 'events', 0, 3, 'o-1', 'no', 1, false, now())`)
 	require.NoError(t, err)

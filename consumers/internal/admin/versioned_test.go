@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -29,10 +29,10 @@ func TestAbandonedRebuildIsReported(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			admin := &Admin{Prefix: "shop"}
-			stored := admin.NewVersioned(contract.Projection, new(postgres.Versions), runner.Config{Name: "orders"})
+			stored := admin.NewVersioned(consumerinfo.Projection, new(postgres.Versions), runner.Config{Name: "orders"})
 			stored.SchemaVersion = ownSchemaVersion
 			if c.isRemoved {
-				stored = admin.NewVersioned(contract.Projection, nil, runner.Config{Name: "orders"})
+				stored = admin.NewVersioned(consumerinfo.Projection, nil, runner.Config{Name: "orders"})
 			}
 
 			measured := &Measurement{

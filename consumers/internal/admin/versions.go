@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -60,7 +60,7 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Versioned) ([]operat
 			Done:          done,
 			Total:         total,
 			Lag:           total - done,
-			Group:         contract.GroupID(projection.Runner.Prefix, projection.Runner.Name, version.Number),
+			Group:         consumerinfo.GroupID(projection.Runner.Prefix, projection.Runner.Name, version.Number),
 			Began:         version.Began.UTC(),
 		}
 		if !version.Switched.IsZero() {
@@ -171,7 +171,7 @@ func (a *Admin) CountRows(ctx context.Context, request operator.VersionRequest) 
 		return nil, err
 	}
 
-	if projection.Kind() == contract.Index { // The table of a search index contains only the name of the index.
+	if projection.Kind() == consumerinfo.Index { // The table of a search index contains only the name of the index.
 		return nil, nil
 	}
 
@@ -207,7 +207,7 @@ func (a *Admin) DropVersion(ctx context.Context, request operator.VersionRequest
 
 // deleteGroup deletes the consumer group of a dropped version. If that fails, Kafka removes the group after a while.
 func (a *Admin) deleteGroup(ctx context.Context, projection string, version int) {
-	group := contract.GroupID(a.Prefix, projection, version)
+	group := consumerinfo.GroupID(a.Prefix, projection, version)
 	if _, err := a.Kafka.DeleteGroup(ctx, group); err != nil {
 		a.Log.Debug("cannot delete the consumer group of a dropped version", "group", group, "error", err)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -169,7 +169,7 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 
 		group := commandGroup{command.To, command.Type}
 		envelope := wire.Command{
-			ID:            cause.IndexedID(CommandID(r.cfg.Name, &recorded.Envelope, command.Type), earlier[group]),
+			ID:            causation.IndexedID(CommandID(r.cfg.Name, &recorded.Envelope, command.Type), earlier[group]),
 			Type:          command.Type,
 			Time:          recorded.Time,
 			After:         recorded.RecordedTime,

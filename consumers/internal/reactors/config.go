@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -155,12 +155,12 @@ func (c Config) Topic() string {
 }
 
 // kind tells a reactor from an outbound topic.
-func (c Config) kind() contract.Kind {
+func (c Config) kind() consumerinfo.Kind {
 	if c.Outbound != nil {
-		return contract.Outbound
+		return consumerinfo.Outbound
 	}
 
-	return contract.Reactor
+	return consumerinfo.Reactor
 }
 
 // validate returns an error that wraps event.ErrConfig for the first invalid field.
@@ -170,7 +170,7 @@ func (c Config) validate() error {
 			event.ErrConfig, c.kind().Noun(), c.Name, field, value, expected)
 	}
 	switch {
-	case contract.CheckName(c.Name) != nil:
+	case consumerinfo.CheckName(c.Name) != nil:
 		return invalid("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
 	case c.Outbound == nil && c.React == nil:
 		return invalid("React", "nil", "set")
@@ -209,7 +209,7 @@ func (c Config) validate() error {
 }
 
 // CommandID returns the permanent ID of the first command of a type that a reactor sends to a stream for an event (see
-// cause.IndexedID). It is the same for all streams, because the processor adds the stream to its key. So it can be
+// causation.IndexedID). It is the same for all streams, because the processor adds the stream to its key. So it can be
 // computed from the event alone.
 func CommandID(reactor string, e *event.Envelope, commandType string) string {
 	return wire.PermanentID("reactor", reactor, e.IdempotencyKey(), commandType)

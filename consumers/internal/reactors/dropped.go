@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -31,7 +31,7 @@ type droppedValue struct {
 	// not enough: it can get another dead letter after a loss of events, or in a restore.
 	DeadLetteredAt *time.Time `json:"deadLetteredAt,omitempty"`
 	// Command is set for a command, so that a backup can translate the drop.
-	Command *contract.DeadCommand `json:"command,omitempty"`
+	Command *consumerinfo.DeadCommand `json:"command,omitempty"`
 	// Job describes what was dropped, for the list of jobs.
 	Job jobs.Subject `json:"job,omitzero"`
 }
@@ -133,7 +133,7 @@ func (s droppedSet) removeLost(lostAt time.Time, firstNew int64) (names []string
 }
 
 // commands returns the dropped commands, ordered by their names.
-func (s droppedSet) commands() (commands []contract.DeadCommand) {
+func (s droppedSet) commands() (commands []consumerinfo.DeadCommand) {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		if command := s[name].Command; command != nil {
 			commands = append(commands, *command)

@@ -5,20 +5,20 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 )
 
-// Effects implements contract.Effects for a reactor or an outbound topic. Its Config needs none of the fields that
-// contract.System has. For a reactor that this release does not know, only the Name is set.
+// Effects implements consumerinfo.Effects for a reactor or an outbound topic. Its Config needs none of the fields that
+// consumerinfo.System has. For a reactor that this release does not know, only the Name is set.
 type Effects struct {
 	Config
 	// Commands are the types of the commands that the reactor sends.
 	Commands []string
 }
 
-// Describe implements contract.Effects.
-func (e Effects) Describe() contract.Description {
-	description := contract.Description{
+// Describe implements consumerinfo.Effects.
+func (e Effects) Describe() consumerinfo.Description {
+	description := consumerinfo.Description{
 		Name:            e.Name,
 		Kind:            e.kind(),
 		IsNameRecorded:  true,
@@ -28,7 +28,7 @@ func (e Effects) Describe() contract.Description {
 	}
 	if e.Outbound != nil {
 		description.PassesErasures = true
-		description.Copies = contract.Copies{
+		description.Copies = consumerinfo.Copies{
 			Place: "outbound-topics",
 			Item:  e.Outbound.Topic,
 			Format: "Records in outbound topics (%s) stay until the topic's retention or compaction removes them. " +
@@ -40,7 +40,7 @@ func (e Effects) Describe() contract.Description {
 	description.Service = ServiceName
 	description.Commands = e.Commands
 	description.Targets = e.Targets
-	description.Copies = contract.Copies{
+	description.Copies = consumerinfo.Copies{
 		Place: "reactors",
 		Item:  e.Name,
 		Format: "If a reactor (%s) has put the data into a command for another aggregate type, that command and its " +
@@ -50,7 +50,7 @@ func (e Effects) Describe() contract.Description {
 }
 
 // newIn returns a Reactor that works on the state in a system, but is not run.
-func newIn(system contract.System, cfg Config) (*Reactor, error) {
+func newIn(system consumerinfo.System, cfg Config) (*Reactor, error) {
 	cfg.Prefix = system.Prefix
 	cfg.Client = system.Kafka
 	cfg.Admin = system.Client
@@ -59,22 +59,24 @@ func newIn(system contract.System, cfg Config) (*Reactor, error) {
 	return New(cfg)
 }
 
-// Pending implements contract.Effects.
-func (e Effects) Pending(ctx context.Context, system contract.System) (contract.Pending, error) {
+// Pending implements consumerinfo.Effects.
+func (e Effects) Pending(ctx context.Context, system consumerinfo.System) (consumerinfo.Pending, error) {
 	reactor, err := newIn(system, e.Config)
 	if err != nil {
-		return contract.Pending{}, err
+		return consumerinfo.Pending{}, err
 	}
 
 	return reactor.unfinished(ctx)
 }
 
-// PendingAt implements contract.Effects. It checks all logs, because the running release may read events from more
+// PendingAt implements consumerinfo.Effects. It checks all logs, because the running release may read events from more
 // logs, and send commands to more logs, than this release does.
-func (e Effects) PendingAt(ctx context.Context, system contract.System, cut contract.Cut) (contract.Pending, error) {
+func (e Effects) PendingAt(
+	ctx context.Context, system consumerinfo.System, cut consumerinfo.Cut,
+) (consumerinfo.Pending, error) {
 	isLost, err := e.hasLostPosition(ctx, system)
 	if err != nil {
-		return contract.Pending{}, err
+		return consumerinfo.Pending{}, err
 	}
 
 	inAllLogs := Config{
@@ -89,7 +91,7 @@ func (e Effects) PendingAt(ctx context.Context, system contract.System, cut cont
 
 	reactor, err := newIn(system, inAllLogs)
 	if err != nil {
-		return contract.Pending{}, err
+		return consumerinfo.Pending{}, err
 	}
 
 	pending, err := reactor.readPending(ctx, cut, reactor.applyOutcomes)
@@ -97,7 +99,7 @@ func (e Effects) PendingAt(ctx context.Context, system contract.System, cut cont
 	return pending, err
 }
 
-func (e Effects) hasLostPosition(ctx context.Context, system contract.System) (bool, error) {
+func (e Effects) hasLostPosition(ctx context.Context, system consumerinfo.System) (bool, error) {
 	if len(e.Wants) == 0 {
 		return false, nil
 	}
@@ -110,7 +112,7 @@ func (e Effects) hasLostPosition(ctx context.Context, system contract.System) (b
 	return reactor.hasLostPosition(ctx)
 }
 
-// Resume implements contract.Effects.
-func (e Effects) Resume(progress *contract.Progress) contract.Resumption {
+// Resume implements consumerinfo.Effects.
+func (e Effects) Resume(progress *consumerinfo.Progress) consumerinfo.Resumption {
 	return resumption{Progress: progress, topic: e.Topic()}
 }

@@ -7,10 +7,10 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 )
 
 // The commands of one event that have the same type and stream differ only in their bodies and their positions. If a
@@ -22,7 +22,7 @@ import (
 const unknownOthers = "0000000000000000"
 
 // isSameCommand reports whether a command that has been derived again is the one that was stored.
-func isSameCommand(derived, stored contract.PendingCommand) bool {
+func isSameCommand(derived, stored consumerinfo.PendingCommand) bool {
 	if stored.Others == unknownOthers {
 		derived.Others = unknownOthers
 	}
@@ -77,7 +77,7 @@ func (r *Reactor) setOthers(commands []outgoing, e *sourceEvent) error {
 
 // checksum covers the command's position and body. It does not cover the whole ID, which a restore can change.
 func (o *outgoing) checksum(key secret.Bytes) uint64 {
-	_, index := cause.SplitID(o.ID)
+	_, index := causation.SplitID(o.ID)
 	mac := hmac.New(sha256.New, key.Reveal())
 	mac.Write(binary.BigEndian.AppendUint32(nil, uint32(index)))
 	mac.Write(o.body.Data)

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -28,9 +28,9 @@ import (
 // them in that order, so it misses no work that moves meanwhile. It reads no old outcomes, which expire.
 func (r *Reactor) readPending(
 	ctx context.Context,
-	decided contract.Cut,
+	decided consumerinfo.Cut,
 	verify func(context.Context, event.Position, []record.DeadLetter) ([]record.DeadLetter, error),
-) (pending contract.Pending, err error) {
+) (pending consumerinfo.Pending, err error) {
 	partitions := decided.Partitions()
 	next := map[event.Position]int64{} // by partition
 	keepWaiting := func(context.Context) error { return nil }
@@ -56,7 +56,7 @@ func (r *Reactor) readPending(
 		return pending, err
 	}
 
-	work := pendingWork{events: map[event.Position]*contract.PendingEvent{}, drops: map[event.Position]droppedSet{}}
+	work := pendingWork{events: map[event.Position]*consumerinfo.PendingEvent{}, drops: map[event.Position]droppedSet{}}
 	addEvents := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
 		at := func(offset int64) event.Position {
 			return event.Position{Aggregate: aggregate, Partition: partition.partition, Offset: offset}
@@ -116,20 +116,20 @@ func (r *Reactor) readPending(
 
 // pendingWork collects the events and commands that a reactor has not finished.
 type pendingWork struct {
-	events map[event.Position]*contract.PendingEvent
-	dead   []contract.DeadCommand
+	events map[event.Position]*consumerinfo.PendingEvent
+	dead   []consumerinfo.DeadCommand
 	// drops contains the drops of each partition. The offsets of its keys are 0.
 	drops map[event.Position]droppedSet
 }
 
 func (w *pendingWork) addEvent(at event.Position, ptr *pointer) {
-	w.events[at] = &contract.PendingEvent{Event: at, Commands: ptr.commands, IsReplay: ptr.isReadAgain}
+	w.events[at] = &consumerinfo.PendingEvent{Event: at, Commands: ptr.commands, IsReplay: ptr.isReadAgain}
 }
 
 // addCommand adds a dead-lettered or undecided command.
 func (w *pendingWork) addCommand(c record.DeadLetter) {
 	// A command can fail again after its drop, which w.dead has already.
-	if !c.Unverified && w.drops[contract.PartitionOf(c.Cause.Event)].coversCommand(c) {
+	if !c.Unverified && w.drops[consumerinfo.PartitionOf(c.Cause.Event)].coversCommand(c) {
 		return
 	}
 	if !c.Automatic {
@@ -141,7 +141,7 @@ func (w *pendingWork) addCommand(c record.DeadLetter) {
 	known := w.events[c.Cause.Event]
 	switch {
 	case known == nil:
-		known = &contract.PendingEvent{Event: c.Cause.Event, Commands: []contract.PendingCommand{command}}
+		known = &consumerinfo.PendingEvent{Event: c.Cause.Event, Commands: []consumerinfo.PendingCommand{command}}
 		w.events[c.Cause.Event] = known
 	case known.Commands != nil && !slices.Contains(known.Commands, command):
 		known.Commands = append(known.Commands, command)
@@ -152,10 +152,10 @@ func (w *pendingWork) addCommand(c record.DeadLetter) {
 
 // unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it. The
 // events of DeadCommands are among the result's Events, unless the command is unverified or dropped.
-func (r *Reactor) unfinished(ctx context.Context) (contract.Pending, error) {
+func (r *Reactor) unfinished(ctx context.Context) (consumerinfo.Pending, error) {
 	decided, err := r.readDecided(ctx)
 	if err != nil {
-		return contract.Pending{}, err
+		return consumerinfo.Pending{}, err
 	}
 
 	// None of these commands has an outcome yet.
@@ -165,7 +165,7 @@ func (r *Reactor) unfinished(ctx context.Context) (contract.Pending, error) {
 	pending, err := r.readPending(ctx, decided, withoutOutcomes)
 	for _, command := range pending.DeadCommands {
 		if !command.Unverified && !command.Dropped {
-			pending.Events = append(pending.Events, contract.PendingEvent{Event: command.Event})
+			pending.Events = append(pending.Events, consumerinfo.PendingEvent{Event: command.Event})
 		}
 	}
 
@@ -173,7 +173,7 @@ func (r *Reactor) unfinished(ctx context.Context) (contract.Pending, error) {
 }
 
 // readDecided returns the offset of the first undecided command in each partition of the reactor's logs and targets.
-func (r *Reactor) readDecided(ctx context.Context) (contract.Cut, error) {
+func (r *Reactor) readDecided(ctx context.Context) (consumerinfo.Cut, error) {
 	logs := map[string]string{} // by commands topic
 	for _, log := range slices.Concat(slices.Collect(maps.Keys(r.wants)), r.cfg.Targets) {
 		logs[topology.TopicsOf(r.cfg.Prefix, log).Commands] = log
@@ -284,12 +284,12 @@ func (r *Reactor) applyOutcomes(
 	return slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return isCopy[c.Offset] }), err
 }
 
-func deadCommandOf(c record.DeadLetter) contract.DeadCommand {
+func deadCommandOf(c record.DeadLetter) consumerinfo.DeadCommand {
 	to := c.Stream.In(c.Aggregate)
-	command := contract.PendingCommand{
+	command := consumerinfo.PendingCommand{
 		ID: c.CommandID, Type: c.Command, Stream: to.Stream, Count: c.Cause.Count, Others: c.Cause.Others,
 	}
-	return contract.DeadCommand{
+	return consumerinfo.DeadCommand{
 		Event:          c.Cause.Event,
 		PendingCommand: command,
 		Tenant:         to.Tenant,
@@ -299,20 +299,20 @@ func deadCommandOf(c record.DeadLetter) contract.DeadCommand {
 	}
 }
 
-func pendingFormOf(c *wire.Command) contract.PendingCommand {
-	return contract.PendingCommand{
+func pendingFormOf(c *wire.Command) consumerinfo.PendingCommand {
+	return consumerinfo.PendingCommand{
 		ID: c.ID, Type: c.Type, Stream: c.Stream, Count: c.Cause.Count, Others: c.Cause.Others,
 	}
 }
 
 // selectPending returns the commands of a restored event that were pending in the backup. It fails if the event no
 // longer causes one of them, because another command at its position may have been decided already.
-func selectPending(caused []outgoing, pending []contract.PendingCommand, e *sourceEvent) ([]outgoing, error) {
+func selectPending(caused []outgoing, pending []consumerinfo.PendingCommand, e *sourceEvent) ([]outgoing, error) {
 	missing := slices.Clone(pending)
 	var selected []outgoing
 	for _, command := range caused {
 		form := pendingFormOf(&command.Command)
-		isThis := func(stored contract.PendingCommand) bool { return isSameCommand(form, stored) }
+		isThis := func(stored consumerinfo.PendingCommand) bool { return isSameCommand(form, stored) }
 		if slices.ContainsFunc(missing, isThis) {
 			selected = append(selected, command)
 			missing = slices.DeleteFunc(missing, isThis)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -27,7 +27,7 @@ type pointer struct {
 	recordedTime time.Time
 	// commands contains the commands that remain to be sent. It is set after a backup was restored in
 	// which the event's other commands had been decided. nil means all commands.
-	commands []contract.PendingCommand
+	commands []consumerinfo.PendingCommand
 	// isReadAgain is true if the event has failed after a seek.
 	isReadAgain bool
 }
@@ -48,17 +48,17 @@ const format = 1
 
 // pointerValue is the JSON value of a pointer's record.
 type pointerValue struct {
-	Format         int                       `json:"format"`
-	Stream         event.StreamKey           `json:"stream"`
-	Version        event.Version             `json:"version"`
-	Type           string                    `json:"type,omitempty"`
-	RecordedTime   time.Time                 `json:"recordedTime,omitzero"`
-	Reason         string                    `json:"reason"`
-	Attempts       int                       `json:"attempts"`
-	Retry          bool                      `json:"retry,omitempty"`
-	DeadLetteredAt time.Time                 `json:"deadLetteredAt"`
-	Commands       []contract.PendingCommand `json:"commands,omitempty"`
-	ReadAgain      bool                      `json:"readAgain,omitempty"`
+	Format         int                           `json:"format"`
+	Stream         event.StreamKey               `json:"stream"`
+	Version        event.Version                 `json:"version"`
+	Type           string                        `json:"type,omitempty"`
+	RecordedTime   time.Time                     `json:"recordedTime,omitzero"`
+	Reason         string                        `json:"reason"`
+	Attempts       int                           `json:"attempts"`
+	Retry          bool                          `json:"retry,omitempty"`
+	DeadLetteredAt time.Time                     `json:"deadLetteredAt"`
+	Commands       []consumerinfo.PendingCommand `json:"commands,omitempty"`
+	ReadAgain      bool                          `json:"readAgain,omitempty"`
 }
 
 // markValue is the JSON value of a mark's record.

@@ -33,7 +33,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -364,7 +364,7 @@ func TestOverlappingSeeksLeaveNoRepeatedEventUnmarked(t *testing.T) {
 	committed.Each(func(o kadm.OffsetResponse) { starts.AddOffset(o.Topic, o.Partition, 0, -1) })
 	require.NoError(t, admin.CommitAllOffsets(t.Context(), group, starts))
 
-	containsEvent := func(r contract.ReplayRange) bool { return r.Contains(event.Position{Aggregate: "order"}) }
+	containsEvent := func(r consumerinfo.ReplayRange) bool { return r.Contains(event.Position{Aggregate: "order"}) }
 	assert.True(t, slices.ContainsFunc(pendingAtStart(t, log, cfg).Replays, containsEvent), "the mark in a backup")
 
 	r, stop := start(t, cfg)

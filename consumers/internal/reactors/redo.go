@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 )
 
 // Reads returns the logs that the reactor reads, by name.
@@ -53,7 +53,7 @@ func (r *Reactor) NewRedo(ctx context.Context) (*Redo, error) {
 		hasDrops: map[event.Position]bool{},
 	}
 	for _, at := range pending.Offsets {
-		redo.next[contract.PartitionOf(at)] = at.Offset
+		redo.next[consumerinfo.PartitionOf(at)] = at.Offset
 	}
 
 	for _, unfinished := range pending.Events {
@@ -124,7 +124,7 @@ func (d *Redo) decrypt(ctx context.Context, events []*event.Envelope) ([]*source
 // derive returns the signed commands of an event, except for the dropped ones.
 func (d *Redo) derive(e *sourceEvent) (commands []*outgoing, _ error) {
 	at := event.Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.Offset}
-	if at.Offset >= d.next[contract.PartitionOf(at)] {
+	if at.Offset >= d.next[consumerinfo.PartitionOf(at)] {
 		return nil, errors.New("the reactor has not read it yet")
 	}
 	if refusal := d.refusals[at]; refusal != "" {

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
@@ -229,10 +229,10 @@ func TestTheChecksumOfOtherCommandsDependsOnTheDataKeys(t *testing.T) {
 }
 
 // pendingAtStart returns what a backup records if the processor had decided no command at the backup's end.
-func pendingAtStart(t *testing.T, log *logtest.Log, cfg reactors.Config) contract.Pending {
+func pendingAtStart(t *testing.T, log *logtest.Log, cfg reactors.Config) consumerinfo.Pending {
 	t.Helper()
-	system := contract.System{Logs: logtest.Types(t, "order", "customer"), Client: log.Admin, Kafka: log.Client()}
-	cut := contract.Cut{{Aggregate: "order"}: 0, {Aggregate: "customer"}: 0}
+	system := consumerinfo.System{Logs: logtest.Types(t, "order", "customer"), Client: log.Admin, Kafka: log.Client()}
+	cut := consumerinfo.Cut{{Aggregate: "order"}: 0, {Aggregate: "customer"}: 0}
 	pending, err := reactors.Effects{Config: cfg}.PendingAt(t.Context(), system, cut)
 	require.NoError(t, err)
 	return pending

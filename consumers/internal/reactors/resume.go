@@ -8,26 +8,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// resumption implements contract.Resumption. The reactor's offsets are set to the end of the restored log. The events
-// that it had not finished become dead letters that are due for a retry, so the reactor derives and signs their
+// resumption implements consumerinfo.Resumption. The reactor's offsets are set to the end of the restored log. The
+// events that it had not finished become dead letters that are due for a retry, so the reactor derives and signs their
 // commands itself.
 type resumption struct {
-	*contract.Progress
+	*consumerinfo.Progress
 	// topic is the outbound topic, or "".
 	topic string
 }
 
-func (r resumption) Plan(e contract.RestoredEvent) bool { return isPending(r.StatusOf(e)) }
+func (r resumption) Plan(e consumerinfo.RestoredEvent) bool { return isPending(r.StatusOf(e)) }
 
-func isPending(status contract.Status) bool {
+func isPending(status consumerinfo.Status) bool {
 	if status.IsDropped {
 		// An attempt that was running during the drop can have sent commands. The drop does not withdraw them.
 		return len(status.Commands) > 0
@@ -36,7 +36,7 @@ func isPending(status contract.Status) bool {
 	return status.IsUnread || status.IsDeadLetter
 }
 
-func (r resumption) Records(log contract.RestoredLog, e contract.RestoredEvent) (records []*kgo.Record) {
+func (r resumption) Records(log consumerinfo.RestoredLog, e consumerinfo.RestoredEvent) (records []*kgo.Record) {
 	status := r.StatusOf(e)
 	if status.IsDropped {
 		records = append(records, droppedEventRecord(log.Prefix, r.Name, e.Restored))
@@ -64,7 +64,7 @@ func (resumption) Locate(*event.Envelope) {}
 
 // Finish returns the records which show that the reactor is not new. Without them, it would begin at its BeginAt if its
 // offsets expired before the restored system is started.
-func (r resumption) Finish(ctx context.Context, log contract.RestoredLog) (states []*kgo.Record, err error) {
+func (r resumption) Finish(ctx context.Context, log consumerinfo.RestoredLog) (states []*kgo.Record, err error) {
 	if r.IsNew {
 		return nil, nil
 	}
@@ -85,13 +85,13 @@ func (r resumption) Finish(ctx context.Context, log contract.RestoredLog) (state
 
 // restoredEvent is an event for which a reactor had unfinished work.
 type restoredEvent struct {
-	contract.RestoredEvent
+	consumerinfo.RestoredEvent
 	prefix, reactor string
 }
 
 // pendingRecord returns a dead letter that is marked to be retried. It makes the reactor react to the event, although
-// the reactor's offset is beyond it. commands are those of its contract.PendingEvent.
-func (e restoredEvent) pendingRecord(commands []contract.PendingCommand, isReplay bool) *kgo.Record {
+// the reactor's offset is beyond it. commands are those of its consumerinfo.PendingEvent.
+func (e restoredEvent) pendingRecord(commands []consumerinfo.PendingCommand, isReplay bool) *kgo.Record {
 	ptr := pointerTo(e.Restored, isReplay)
 	ptr.Reason = "its reactions had not happened at the time of the backup"
 	ptr.Retry = true
@@ -109,7 +109,9 @@ func (e restoredEvent) pendingRecord(commands []contract.PendingCommand, isRepla
 
 // deadCommandRecord returns the dead letter of a command that only an operator may send again. to is the command's
 // stream in the new log, and partition is the number of that stream's partition.
-func (e restoredEvent) deadCommandRecord(command contract.DeadCommand, to event.Address, partition int32) *kgo.Record {
+func (e restoredEvent) deadCommandRecord(
+	command consumerinfo.DeadCommand, to event.Address, partition int32,
+) *kgo.Record {
 	source := event.Position{
 		Aggregate: e.Restored.Address().Log(), Partition: e.Restored.Partition, Offset: e.Restored.Offset,
 	}
@@ -140,13 +142,13 @@ func (e restoredEvent) deadCommandRecord(command contract.DeadCommand, to event.
 
 // commandID returns the ID that a command has after the restore. It differs from the former ID if the event has a new
 // tenant, aggregate type or version.
-func (e restoredEvent) commandID(former contract.PendingCommand) string {
-	firstID, index := cause.SplitID(former.ID)
+func (e restoredEvent) commandID(former consumerinfo.PendingCommand) string {
+	firstID, index := causation.SplitID(former.ID)
 	if firstID != CommandID(e.reactor, e.Original, former.Type) {
 		return former.ID
 	}
 
-	return cause.IndexedID(CommandID(e.reactor, e.Restored, former.Type), index)
+	return causation.IndexedID(CommandID(e.reactor, e.Restored, former.Type), index)
 }
 
 // others returns the value that wire.Cause.Others has after the restore.

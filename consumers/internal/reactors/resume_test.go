@@ -7,29 +7,29 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 func TestRestoreOfADroppedEvent(t *testing.T) {
 	t.Parallel()
 	paid := &event.Envelope{Aggregate: "order", Stream: "o-1", Version: 1, Type: "order.v1.OrderPaid"}
-	restored := contract.RestoredEvent{Log: "order", Original: paid, Restored: paid}
+	restored := consumerinfo.RestoredEvent{Log: "order", Original: paid, Restored: paid}
 	at := event.Position{Aggregate: "order"}
-	credit := contract.PendingCommand{ID: "credit", Stream: "ada", Count: 1}
-	log := contract.RestoredLog{
+	credit := consumerinfo.PendingCommand{ID: "credit", Stream: "ada", Count: 1}
+	log := consumerinfo.RestoredLog{
 		Address:     func(former event.Address) (event.Address, error) { return former, nil },
 		PartitionOf: func(event.Address) int32 { return 0 },
 	}
-	resume := func(pending contract.Pending) resumption {
+	resume := func(pending consumerinfo.Pending) resumption {
 		pending.Offsets = []event.Position{{Aggregate: "order", Offset: 1}}
 		pending.Dropped = []event.Position{at}
-		reactor := contract.Description{Name: "purchases", Reads: map[string][]string{"order": {paid.Type}}}
-		return resumption{Progress: contract.NewProgress(reactor, pending)}
+		reactor := consumerinfo.Description{Name: "purchases", Reads: map[string][]string{"order": {paid.Type}}}
+		return resumption{Progress: consumerinfo.NewProgress(reactor, pending)}
 	}
 
 	t.Run("sends nothing", func(t *testing.T) {
-		records := resume(contract.Pending{}).Records(log, restored)
+		records := resume(consumerinfo.Pending{}).Records(log, restored)
 
 		require.Len(t, records, 1)
 		assert.Equal(t, "purchases-0", string(records[0].Key))
@@ -37,7 +37,7 @@ func TestRestoreOfADroppedEvent(t *testing.T) {
 
 	t.Run("keeps its job", func(t *testing.T) {
 		index := newDeadLetterIndex("purchases")
-		require.NoError(t, index.apply(resume(contract.Pending{}).Records(log, restored)[0]))
+		require.NoError(t, index.apply(resume(consumerinfo.Pending{}).Records(log, restored)[0]))
 
 		var dropped jobs.Job
 		index.eachDrop(at, func(job jobs.Job) { dropped = job })
@@ -46,9 +46,9 @@ func TestRestoreOfADroppedEvent(t *testing.T) {
 	})
 
 	t.Run("keeps an undecided command of a late attempt", func(t *testing.T) {
-		undecided := contract.PendingEvent{Event: at, Commands: []contract.PendingCommand{credit}}
+		undecided := consumerinfo.PendingEvent{Event: at, Commands: []consumerinfo.PendingCommand{credit}}
 
-		records := resume(contract.Pending{Events: []contract.PendingEvent{undecided}}).Records(log, restored)
+		records := resume(consumerinfo.Pending{Events: []consumerinfo.PendingEvent{undecided}}).Records(log, restored)
 
 		require.Len(t, records, 2)
 		index := newDeadLetterIndex("purchases")
@@ -60,9 +60,9 @@ func TestRestoreOfADroppedEvent(t *testing.T) {
 	})
 
 	t.Run("keeps a failed command of a late attempt", func(t *testing.T) {
-		failed := contract.DeadCommand{Event: at, PendingCommand: credit, Aggregate: "customer"}
+		failed := consumerinfo.DeadCommand{Event: at, PendingCommand: credit, Aggregate: "customer"}
 
-		records := resume(contract.Pending{DeadCommands: []contract.DeadCommand{failed}}).Records(log, restored)
+		records := resume(consumerinfo.Pending{DeadCommands: []consumerinfo.DeadCommand{failed}}).Records(log, restored)
 
 		require.Len(t, records, 2)
 		assert.Equal(t, "purchases#order/0@0#credit#ada", string(records[1].Key))

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -131,7 +131,7 @@ func readLogStates(ctx context.Context, cfg Config, log string) (map[string]reac
 	err = partitionlog.Read(ctx, cfg.Admin, span, nil, func(rec *kgo.Record) error {
 		// The key of an operator's request ends with a stream's ID, which can end like the key of a state record.
 		name, isState := strings.CutSuffix(string(rec.Key), stateSuffix)
-		if !isState || contract.CheckName(name) != nil {
+		if !isState || consumerinfo.CheckName(name) != nil {
 			return nil
 		}
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
@@ -42,7 +42,7 @@ type sourceEvent struct {
 // selection says which commands of an event are sent, and how.
 type selection struct {
 	// only contains the commands to send. nil means all commands.
-	only []contract.PendingCommand
+	only []consumerinfo.PendingCommand
 	// isReadAgain is true if an operator has made the reactor read the event again. The dead and the dropped commands
 	// are then left out.
 	isReadAgain bool

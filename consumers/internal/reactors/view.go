@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -20,7 +20,7 @@ import (
 // view contains the dead letters and drops of all partitions, as operators see them. It is not safe for concurrent use.
 type view struct {
 	reactor *Reactor
-	// indexes contains the dead-lettered events and the drops of each partition (contract.PartitionOf).
+	// indexes contains the dead-lettered events and the drops of each partition (consumerinfo.PartitionOf).
 	indexes map[event.Position]*deadLetterIndex
 	letters *deadLetteredCommands
 	created time.Time
@@ -66,7 +66,7 @@ func (v *view) readEvents(ctx context.Context, listEnds lister) error {
 
 // isDropped reports whether a drop forbids sending a dead-lettered command again.
 func (v *view) isDropped(command record.DeadLetter) bool {
-	index := v.indexes[contract.PartitionOf(command.Cause.Event)]
+	index := v.indexes[consumerinfo.PartitionOf(command.Cause.Event)]
 	return index != nil && index.dropped.coversCommand(command)
 }
 

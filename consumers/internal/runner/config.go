@@ -14,9 +14,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -168,7 +168,7 @@ func (c Config) validate() error {
 
 	_, isJoint := c.Sink.(JointSink)
 	switch {
-	case contract.CheckName(c.Name) != nil:
+	case consumerinfo.CheckName(c.Name) != nil:
 		return invalid("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
 	case c.Version < 1:
 		return invalid("Version", c.Version, "1 or more")
@@ -217,4 +217,4 @@ func (c Config) validate() error {
 }
 
 // group returns the name of the consumer group.
-func (c Config) group() string { return contract.GroupID(c.Prefix, c.Name, c.Version) }
+func (c Config) group() string { return consumerinfo.GroupID(c.Prefix, c.Name, c.Version) }

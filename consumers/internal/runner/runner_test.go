@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -151,7 +151,7 @@ func groupLag(t *testing.T, log *logtest.Log) int64 {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	lags, err := kadm.NewClient(cl).Lag(t.Context(), contract.GroupID("", "test", 1))
+	lags, err := kadm.NewClient(cl).Lag(t.Context(), consumerinfo.GroupID("", "test", 1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func committed(t *testing.T, log *logtest.Log) (int64, bool) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	offsets, err := kadm.NewClient(cl).FetchOffsets(t.Context(), contract.GroupID("", "test", 1))
+	offsets, err := kadm.NewClient(cl).FetchOffsets(t.Context(), consumerinfo.GroupID("", "test", 1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,7 +192,7 @@ func TestCheckpointIsCommittedToTheGroupAtStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	group := contract.GroupID("", "test", 1)
+	group := consumerinfo.GroupID("", "test", 1)
 	topics := kadm.TopicsSet{}
 	topics.Add("cqrsflow.order.events", 0)
 	if deleted, err := kadm.NewClient(cl).DeleteOffsets(t.Context(), group, topics); err != nil ||

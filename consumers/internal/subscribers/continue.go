@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 )
 
 // The results of a call whose handler has returned consumers.Continue. They do not wrap that error, because
@@ -34,7 +34,7 @@ func asksToContinue(err error) bool {
 }
 
 // continuationOf returns the result of a call whose handler has asked to continue.
-func continuationOf(caused *cause.Cause) error {
+func continuationOf(caused *causation.Call) error {
 	switch {
 	case caused.HasClaims():
 		return errContinuesWithoutKeys

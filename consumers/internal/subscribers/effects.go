@@ -15,24 +15,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Effects implements contract.Effects for a subscriber. For a subscriber that this release does not know, only the Name
-// is set.
+// Effects implements consumerinfo.Effects for a subscriber. For a subscriber that this release does not know, only the
+// Name is set.
 type Effects struct {
 	subscriber.Spec
 	// Reads contains the event types that the subscriber handles, by log.
 	Reads map[string][]string
 }
 
-// Describe implements contract.Effects.
-func (e Effects) Describe() contract.Description {
-	description := contract.Description{
+// Describe implements consumerinfo.Effects.
+func (e Effects) Describe() consumerinfo.Description {
+	description := consumerinfo.Description{
 		Name:           e.Name,
-		Kind:           contract.Subscriber,
+		Kind:           consumerinfo.Subscriber,
 		IsNameRecorded: true,
 		Reads:          e.Reads,
 		BeginsAtStart:  e.BeginAt == consumers.Start,
@@ -41,7 +41,7 @@ func (e Effects) Describe() contract.Description {
 			"again.",
 	}
 	if !e.StoresPersonalData {
-		description.Copies = contract.Copies{
+		description.Copies = consumerinfo.Copies{
 			Place:  "subscribers",
 			Item:   e.Name,
 			Format: "Subscribers (%s) may have passed the data to other systems, which must erase it themselves.",
@@ -51,8 +51,9 @@ func (e Effects) Describe() contract.Description {
 	return description
 }
 
-// Pending implements contract.Effects. It reads the checkpoints before the jobs, because events move in that direction.
-func (e Effects) Pending(ctx context.Context, system contract.System) (pending contract.Pending, err error) {
+// Pending implements consumerinfo.Effects. It reads the checkpoints before the jobs, because events move in that
+// direction.
+func (e Effects) Pending(ctx context.Context, system consumerinfo.System) (pending consumerinfo.Pending, err error) {
 	err = withStore(ctx, system, func(store *postgres.Store) error {
 		checkpoints, err := e.readCheckpoints(ctx, system, store)
 		if err != nil {
@@ -70,14 +71,14 @@ func (e Effects) Pending(ctx context.Context, system contract.System) (pending c
 }
 
 // addJobs adds the subscriber's jobs to pending.
-func (e Effects) addJobs(ctx context.Context, store *postgres.Store, pending *contract.Pending) error {
+func (e Effects) addJobs(ctx context.Context, store *postgres.Store, pending *consumerinfo.Pending) error {
 	return jobqueue.EachInput(ctx, store.Pool(), e.Name, func(job jobs.Row) {
 		if job.State == jobs.Dropped {
 			pending.DroppedInputs = append(pending.DroppedInputs, job.Input)
 			return
 		}
 
-		pending.Events = append(pending.Events, contract.PendingEvent{
+		pending.Events = append(pending.Events, consumerinfo.PendingEvent{
 			Event:     event.Position{Aggregate: job.Log, Partition: job.Partition, Offset: job.Offset},
 			IsDue:     job.State == jobs.Waiting,
 			IsBlocked: job.State == jobs.Blocked,
@@ -92,9 +93,9 @@ type storedCheckpoints map[event.Position]postgres.EventCheckpoint
 // readCheckpoints returns the checkpoints, except for those of topics that were replaced or have lost events. The
 // result is nil only if nothing at all is stored.
 func (e Effects) readCheckpoints(
-	ctx context.Context, system contract.System, store *postgres.Store,
+	ctx context.Context, system consumerinfo.System, store *postgres.Store,
 ) (storedCheckpoints, error) {
-	all, err := store.EventCheckpoints(ctx, e.Name, contract.EffectVersion)
+	all, err := store.EventCheckpoints(ctx, e.Name, consumerinfo.EffectVersion)
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
@@ -110,15 +111,17 @@ func (e Effects) readCheckpoints(
 	return valid, nil
 }
 
-// PendingAt implements contract.Effects. The checkpoints in PostgreSQL are exact. The offsets in Kafka follow them with
-// a delay and can expire, so a restore from these offsets alone would repeat events.
-func (e Effects) PendingAt(ctx context.Context, system contract.System, cut contract.Cut) (contract.Pending, error) {
+// PendingAt implements consumerinfo.Effects. The checkpoints in PostgreSQL are exact. The offsets in Kafka follow them
+// with a delay and can expire, so a restore from these offsets alone would repeat events.
+func (e Effects) PendingAt(
+	ctx context.Context, system consumerinfo.System, cut consumerinfo.Cut,
+) (consumerinfo.Pending, error) {
 	committed, err := system.Admin().FetchOffsets(ctx, e.Describe().Group(system.Prefix))
 	if err = cmp.Or(err, committed.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return contract.Pending{}, fmt.Errorf("%w: read the offsets of %s: %w", event.ErrUnavailable, e.Name, err)
+		return consumerinfo.Pending{}, fmt.Errorf("%w: read the offsets of %s: %w", event.ErrUnavailable, e.Name, err)
 	}
 
-	var pending contract.Pending
+	var pending consumerinfo.Pending
 	var checkpoints storedCheckpoints
 	if system.Database != nil {
 		err = withStore(ctx, system, func(store *postgres.Store) (err error) {
@@ -163,7 +166,7 @@ func (e Effects) PendingAt(ctx context.Context, system contract.System, cut cont
 	}
 
 	if !isSubscriber || len(pending.Offsets) == 0 {
-		return contract.Pending{Omissions: pending.Omissions}, nil
+		return consumerinfo.Pending{Omissions: pending.Omissions}, nil
 	}
 
 	return pending, nil
@@ -171,7 +174,7 @@ func (e Effects) PendingAt(ctx context.Context, system contract.System, cut cont
 
 // readStore returns the checkpoints, and adds the jobs to pending.
 func (e Effects) readStore(
-	ctx context.Context, system contract.System, store *postgres.Store, pending *contract.Pending,
+	ctx context.Context, system consumerinfo.System, store *postgres.Store, pending *consumerinfo.Pending,
 ) (storedCheckpoints, error) {
 	checkpoints, err := e.readCheckpoints(ctx, system, store)
 	if checkpoints == nil {
@@ -203,11 +206,11 @@ func (e Effects) readStore(
 // operator.
 func (e Effects) resumeOffset(
 	ctx context.Context,
-	system contract.System,
+	system consumerinfo.System,
 	partition event.Position,
 	committed kadm.Offset,
 	checkpoints storedCheckpoints,
-	pending *contract.Pending,
+	pending *consumerinfo.Pending,
 ) (int64, error) {
 	stored, hasCheckpoint := checkpoints[partition]
 	checkpoint := stored.Next
@@ -246,7 +249,7 @@ func (e Effects) resumeOffset(
 }
 
 // withStore calls f with the system's PostgreSQL.
-func withStore(ctx context.Context, system contract.System, f func(*postgres.Store) error) error {
+func withStore(ctx context.Context, system consumerinfo.System, f func(*postgres.Store) error) error {
 	if system.Pool != nil {
 		return f(postgres.ForReading(*system.Pool))
 	}
@@ -260,7 +263,7 @@ func withStore(ctx context.Context, system contract.System, f func(*postgres.Sto
 	return f(store)
 }
 
-func storeConfig(system contract.System) postgres.Config {
+func storeConfig(system consumerinfo.System) postgres.Config {
 	return postgres.Config{
 		URL:         system.Database.URL,
 		PoolConfig:  system.Database.PoolConfig,
@@ -270,7 +273,7 @@ func storeConfig(system contract.System) postgres.Config {
 	}
 }
 
-// Resume implements contract.Effects.
-func (e Effects) Resume(progress *contract.Progress) contract.Resumption {
+// Resume implements consumerinfo.Effects.
+func (e Effects) Resume(progress *consumerinfo.Progress) consumerinfo.Resumption {
 	return &resumption{Progress: progress, model: Model(e.Spec), backlogs: map[event.Position]*backlog{}}
 }

@@ -19,10 +19,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
@@ -65,7 +65,10 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, isReadA
 
 	copied := *recorded // the batch's memory is reused, and the handler may outlive it
 	copied.Data = bytes.Clone(recorded.Data)
-	caused := &cause.Cause{Subscriber: s.Name, Event: &copied.Envelope, ReadAgain: isReadAgain, CanWait: s.RetryFor > 0}
+	caused := &causation.Call{
+		Subscriber: s.Name, Event: &copied.Envelope, ReadAgain: isReadAgain,
+		CanWait: s.RetryFor > 0,
+	}
 
 	callHandlers := func(ctx context.Context) (isHandled bool, _ error) {
 		ctx, caused.Cancel = context.WithCancelCause(ctx)
@@ -113,7 +116,7 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, isReadA
 		return errSkipped
 	}
 
-	if usercode.ResultOf(err) == usercode.Failed && cause.IsFinal(err) {
+	if usercode.ResultOf(err) == usercode.Failed && causation.IsFinal(err) {
 		return consumers.DeadLetter(err)
 	}
 
@@ -132,7 +135,7 @@ func resultAfterRefusal(refusal, returned error) error {
 }
 
 // contextFor returns the context of the handlers of an event.
-func (s *Subscriber) contextFor(ctx context.Context, e *event.Recorded, caused *cause.Cause) context.Context {
+func (s *Subscriber) contextFor(ctx context.Context, e *event.Recorded, caused *causation.Call) context.Context {
 	ctx = principal.WithTenant(s.HandlerContext(ctx), e.Tenant)
 	ctx = personal.WithSourceTime(ctx, e.RecordedTime)
 	ctx = personal.WithHandling(ctx, personal.Handling{Subscriber: s.Name, AcceptErased: s.AcceptErased})
@@ -141,5 +144,5 @@ func (s *Subscriber) contextFor(ctx context.Context, e *event.Recorded, caused *
 		ctx = trace.ContextWithRemoteSpanContext(ctx, parent)
 	}
 
-	return cause.NewContext(ctx, caused)
+	return causation.NewContext(ctx, caused)
 }

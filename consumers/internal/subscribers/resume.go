@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -29,9 +29,9 @@ import (
 // after the backup, and an operator can drop only jobs.
 const maxUnreadJobs = 10_000
 
-// resumption implements contract.Resumption.
+// resumption implements consumerinfo.Resumption.
 type resumption struct {
-	*contract.Progress
+	*consumerinfo.Progress
 	model readmodel.ReadModel
 	// backlogs contains the new partitions with events that the subscriber wants or had dropped.
 	backlogs map[event.Position]*backlog
@@ -57,7 +57,7 @@ type backlog struct {
 	// partitions, other unread events can lie between them. They count as read again, too.
 	replay *eventRange
 	// stored contains the events that were jobs.
-	stored map[eventKey]contract.Status
+	stored map[eventKey]consumerinfo.Status
 
 	// Locate fills the following fields.
 
@@ -78,17 +78,17 @@ func (r *eventRange) extend(last eventKey) *eventRange {
 	return r
 }
 
-func (r *resumption) Plan(e contract.RestoredEvent) bool {
+func (r *resumption) Plan(e consumerinfo.RestoredEvent) bool {
 	status := r.StatusOf(e)
 	isWanted := r.Wants(e.Restored.Address().Log(), e.Restored.Type)
 	if !isWanted && !status.IsDropped {
 		return false
 	}
 
-	partition := contract.PartitionOf(e.Restored.Position())
+	partition := consumerinfo.PartitionOf(e.Restored.Position())
 	b := r.backlogs[partition]
 	if b == nil {
-		b = &backlog{unreadRuns: map[eventKey]eventKey{}, stored: map[eventKey]contract.Status{}}
+		b = &backlog{unreadRuns: map[eventKey]eventKey{}, stored: map[eventKey]consumerinfo.Status{}}
 		r.backlogs[partition] = b
 	}
 
@@ -121,10 +121,12 @@ func (b *backlog) endRun() {
 	}
 }
 
-func (*resumption) Records(contract.RestoredLog, contract.RestoredEvent) []*kgo.Record { return nil }
+func (*resumption) Records(consumerinfo.RestoredLog, consumerinfo.RestoredEvent) []*kgo.Record {
+	return nil
+}
 
 func (r *resumption) Locate(e *event.Envelope) {
-	b := r.backlogs[contract.PartitionOf(e.Position())]
+	b := r.backlogs[consumerinfo.PartitionOf(e.Position())]
 	if b == nil {
 		return
 	}
@@ -148,7 +150,7 @@ func (r *resumption) Locate(e *event.Envelope) {
 	case wasJob:
 		b.batch.Jobs = append(b.batch.Jobs, r.jobOf(e, status))
 	case isUnread:
-		b.batch.Jobs = append(b.batch.Jobs, r.jobOf(e, contract.Status{}))
+		b.batch.Jobs = append(b.batch.Jobs, r.jobOf(e, consumerinfo.Status{}))
 	}
 
 	if key == b.endOfRun {
@@ -157,7 +159,7 @@ func (r *resumption) Locate(e *event.Envelope) {
 }
 
 // jobOf returns the job for a restored event.
-func (r *resumption) jobOf(e *event.Envelope, status contract.Status) jobs.Row {
+func (r *resumption) jobOf(e *event.Envelope, status consumerinfo.Status) jobs.Row {
 	subject := jobs.SubjectOf(e)
 	subject.Stream = event.StreamKey(strings.Clone(string(subject.Stream))) // It may refer to a whole fetched batch.
 	job := jobs.EventRow(r.Name, subject, time.Now())
@@ -175,17 +177,17 @@ func (r *resumption) jobOf(e *event.Envelope, status contract.Status) jobs.Row {
 }
 
 // Finish replaces the subscriber's checkpoints and jobs. For a new subscriber, it only removes the old ones.
-func (r *resumption) Finish(ctx context.Context, log contract.RestoredLog) ([]*kgo.Record, error) {
+func (r *resumption) Finish(ctx context.Context, log consumerinfo.RestoredLog) ([]*kgo.Record, error) {
 	if err := postgres.Migrate(ctx, storeConfig(log.System), r.model); err != nil {
 		return nil, err
 	}
 
 	return nil, withStore(ctx, log.System, func(store *postgres.Store) error {
-		if err := store.Reset(ctx, r.model, contract.EffectVersion); err != nil || r.IsNew {
+		if err := store.Reset(ctx, r.model, consumerinfo.EffectVersion); err != nil || r.IsNew {
 			return err
 		}
 
-		sink, err := store.Sink(r.model, contract.EffectVersion)
+		sink, err := store.Sink(r.model, consumerinfo.EffectVersion)
 		if err != nil {
 			return err
 		}
@@ -209,7 +211,7 @@ func (r *resumption) Finish(ctx context.Context, log contract.RestoredLog) ([]*k
 
 // batchOf returns the checkpoint, the jobs and the replay of a partition. The checkpoint is at the end of the
 // partition if no unread event follows the last handled event.
-func (r *resumption) batchOf(log contract.RestoredLog, name string, number int32) *readmodel.Batch {
+func (r *resumption) batchOf(log consumerinfo.RestoredLog, name string, number int32) *readmodel.Batch {
 	topic := log.Topics(name).Events
 	id := log.TopicIDs[topic]
 	b := cmp.Or(r.backlogs[event.Position{Aggregate: name, Partition: number}], &backlog{})

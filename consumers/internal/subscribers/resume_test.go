@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -165,7 +165,7 @@ func TestCopiedLogWaitsForAnOperator(t *testing.T) {
 		end.Metadata = topology.SubscriberState{Checkpoint: end.At, Copied: true}.Metadata()
 		offsets.Add(end)
 	})
-	require.NoError(t, admin.CommitAllOffsets(t.Context(), contract.GroupID("", "mails", 1), offsets))
+	require.NoError(t, admin.CommitAllOffsets(t.Context(), consumerinfo.GroupID("", "mails", 1), offsets))
 	f.requireWaiting(w, "copied by a mirror, so it is not known which events")
 
 	plan := f.seek(seek.Target{Time: failure})

@@ -12,33 +12,33 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // fixedCaller is an Authenticator for which every request has the same caller.
-type fixedCaller struct{ caller auth.Caller }
+type fixedCaller struct{ caller authn.Caller }
 
-func (e fixedCaller) Authenticate(context.Context, *http.Request) (auth.Caller, error) {
+func (e fixedCaller) Authenticate(context.Context, *http.Request) (authn.Caller, error) {
 	return e.caller, nil
 }
 
 // user returns the caller of a user's requests.
-func user(id string, roles ...string) auth.Caller {
-	return auth.Caller{Principal: principal.Principal{Kind: principal.User, ID: id, Roles: roles}}
+func user(id string, roles ...string) authn.Caller {
+	return authn.Caller{Principal: principal.Principal{Kind: principal.User, ID: id, Roles: roles}}
 }
 
 // byToken is an Authenticator that identifies callers by their tokens.
-type byToken map[string]auth.Caller
+type byToken map[string]authn.Caller
 
-func (b byToken) Authenticate(_ context.Context, r *http.Request) (auth.Caller, error) {
+func (b byToken) Authenticate(_ context.Context, r *http.Request) (authn.Caller, error) {
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if token == "nobody can say" {
-		return auth.Caller{}, event.ErrUnavailable
+		return authn.Caller{}, event.ErrUnavailable
 	}
 
 	c, ok := b[token]
 	if !ok {
-		return auth.Caller{}, auth.ErrUnauthenticated
+		return authn.Caller{}, authn.ErrUnauthenticated
 	}
 
 	return c, nil

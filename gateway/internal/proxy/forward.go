@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // forward sends the request to the backend of its route. A composite route has no backend. Each of its parts is
@@ -57,7 +57,7 @@ func (g *Gateway) forward(call *call, w http.ResponseWriter) {
 // context contains the caller.
 func (c *call) inProcessRequest() *http.Request {
 	ctx := principal.NewContext(c.r.Context(), c.caller.Principal)
-	r := c.r.WithContext(auth.WithAuthenticated(ctx, c.caller.Principal))
+	r := c.r.WithContext(authn.WithAuthenticated(ctx, c.caller.Principal))
 	if c.source.IsValid() {
 		r.RemoteAddr = netip.AddrPortFrom(c.source, 0).String()
 	}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
@@ -274,7 +274,7 @@ func TestOutcomeUnknown(t *testing.T) {
 func TestTrust(t *testing.T) {
 	keys, others := readKeyring(t), readKeyring(t)
 	var seen principal.Principal
-	behind := auth.Trust(keys, slog.New(slog.DiscardHandler),
+	behind := authn.Trust(keys, slog.New(slog.DiscardHandler),
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			seen = principal.FromContext(r.Context())
 			echo(w, r)
@@ -331,7 +331,7 @@ func TestTrust(t *testing.T) {
 // gateways, and a client that guesses passwords does not slow down the other clients of the same gateway.
 func TestTrustedSource(t *testing.T) {
 	keys := readKeyring(t)
-	behind := startBackend(t, auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
+	behind := startBackend(t, authn.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Table = signedTableTo(behind, keys)
 		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
@@ -370,7 +370,7 @@ func TestInProcessBackendGetsCaller(t *testing.T) {
 	f := newFixture(t, func(cfg *proxy.Config) {
 		cfg.Table = proxy.Table{Routes: []proxy.Route{catchAllRoute("one")}}
 		cfg.Authenticator = fixedCaller{
-			auth.Caller{Principal: principal.Principal{Kind: principal.Service, ID: "react"}},
+			authn.Caller{Principal: principal.Principal{Kind: principal.Service, ID: "react"}},
 		}
 		cfg.Backends = []proxy.Backend{
 			{Name: "one", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -407,7 +407,7 @@ func TestForeignBackend(t *testing.T) {
 	var seen principal.Principal
 	trust := func(keys *signature.Keyring) string {
 		return startBackend(t,
-			auth.Trust(keys, slog.New(slog.DiscardHandler),
+			authn.Trust(keys, slog.New(slog.DiscardHandler),
 				http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					seen = principal.FromContext(r.Context())
 					w.Header()["Set-Cookie"] = []string{"__Host-cqrsflow-console=forged; Secure; Path=/", "theirs=2"}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // Config configures a Gateway.
@@ -26,7 +26,7 @@ type Config struct {
 	// Backends are added to the table's backends. They replace backends with the same name.
 	Backends []Backend
 	// Authenticator identifies callers. It is required, unless the gateway is Unguarded.
-	Authenticator auth.Authenticator
+	Authenticator authn.Authenticator
 	// Unguarded treats every route as open. The backends then enforce all permissions.
 	Unguarded bool
 	// Limiter counts requests. If it is nil, there are no limits.
@@ -66,7 +66,7 @@ type Gateway struct {
 	backends map[string]*backend
 	// origins allows mutating requests from the pages of Config.Origins. sameOrigin allows them only from pages of the
 	// same origin.
-	origins    *auth.Origins
+	origins    *authn.Origins
 	sameOrigin *http.CrossOriginProtection
 	// compress wraps a handler so that its responses are compressed with gzip.
 	compress func(http.Handler) http.HandlerFunc
@@ -132,7 +132,7 @@ func (g *Gateway) add(cfg Route) error {
 
 // setUpMiddleware creates the cross-origin checks and the compression of responses.
 func (g *Gateway) setUpMiddleware() (err error) {
-	if g.origins, err = auth.NewOrigins(g.cfg.Origins); err != nil {
+	if g.origins, err = authn.NewOrigins(g.cfg.Origins); err != nil {
 		return err
 	}
 

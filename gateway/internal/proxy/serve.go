@@ -14,9 +14,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
@@ -34,7 +34,7 @@ type call struct {
 	began  time.Time
 	// route is nil until the router has found it. caller is anonymous until the request has been authenticated.
 	route  *route
-	caller auth.Caller
+	caller authn.Caller
 	// commandID is the Idempotency-Key, from the client or added by the gateway.
 	commandID string
 	// cancel ends the request early, as if the client had disconnected.
@@ -210,15 +210,15 @@ func (g *Gateway) authenticate(call *call) error {
 	}
 
 	isVisitor := err == nil && caller.Kind == principal.Anonymous // according to the application's own login
-	if call.route.OptionalLogin && (isVisitor || errors.Is(err, auth.ErrNoCredentials)) {
+	if call.route.OptionalLogin && (isVisitor || errors.Is(err, authn.ErrNoCredentials)) {
 		return nil
 	}
 
 	_, token, _ := strings.Cut(call.r.Header.Get("Authorization"), " ")
 	switch {
-	case errors.Is(err, auth.ErrUnauthenticated) && token != "":
+	case errors.Is(err, authn.ErrUnauthenticated) && token != "":
 		return tokenRejected().Because(err)
-	case errors.Is(err, auth.ErrUnauthenticated), isVisitor && !call.route.Open:
+	case errors.Is(err, authn.ErrUnauthenticated), isVisitor && !call.route.Open:
 		return httpserver.Unauthenticated().Because(err)
 	case err != nil: // callers that cannot be identified are rejected
 		return unavailable().Because(err)
@@ -261,7 +261,7 @@ func (g *Gateway) prepare(call *call) {
 	}
 
 	if !call.route.Public {
-		auth.WithoutOrigin(header)
+		authn.WithoutOrigin(header)
 	}
 }
 

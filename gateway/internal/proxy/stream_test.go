@@ -9,17 +9,17 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
 
 // session authenticates callers by a header that the gateway removes. It rejects all callers once ended is set.
 type session struct{ ended atomic.Bool }
 
-func (s *session) Authenticate(_ context.Context, r *http.Request) (auth.Caller, error) {
+func (s *session) Authenticate(_ context.Context, r *http.Request) (authn.Caller, error) {
 	if s.ended.Load() || r.Header.Get("X-Auth-User") == "" {
-		return auth.Caller{}, auth.ErrUnauthenticated
+		return authn.Caller{}, authn.ErrUnauthenticated
 	}
 
 	return user(r.Header.Get("X-Auth-User")), nil

@@ -7,18 +7,18 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // rejectAll is an Authenticate that knows no valid token.
 func rejectAll(r *http.Request) (context.Context, error) {
 	if r.Header.Get("Authorization") == "" {
-		return nil, auth.ErrNoCredentials
+		return nil, authn.ErrNoCredentials
 	}
 
-	return nil, auth.ErrUnauthenticated
+	return nil, authn.ErrUnauthenticated
 }
 
 func TestAnonymousCallersFollowThePolicies(t *testing.T) {

@@ -41,7 +41,7 @@ type Config struct {
 	// Commands publishes commands.
 	Commands producerserver.HTTPCommands
 	// Authenticate identifies the principal of a request to an operation that needs a token. An error that wraps
-	// event.ErrUnavailable means that the credentials cannot be verified at present. After auth.ErrNoCredentials, the
+	// event.ErrUnavailable means that the credentials cannot be verified at present. After authn.ErrNoCredentials, the
 	// request continues anonymously if a policy permits that. Any other error means that the request is not
 	// authenticated. If Authenticate is nil, the principal is taken from the request's context.
 	Authenticate api.Authenticate

@@ -8,7 +8,7 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -19,7 +19,7 @@ func (t *incrementWriter) recordBeforeCut(ctx context.Context) (err error) {
 		return err
 	}
 
-	t.Others = map[string]contract.Pending{}
+	t.Others = map[string]consumerinfo.Pending{}
 	t.BeforeCut, err = t.readPending(ctx, false)
 	return err
 }
@@ -45,7 +45,9 @@ func (t *incrementWriter) recordAfterCut(ctx context.Context) (err error) {
 //
 // It also adds to t.Others the consumers that exist in Kafka but not in this release of the application. Without their
 // progress, a restore with the release that has them would repeat or skip their work.
-func (t *incrementWriter) readPending(ctx context.Context, isTransactional bool) (map[string]contract.Pending, error) {
+func (t *incrementWriter) readPending(
+	ctx context.Context, isTransactional bool,
+) (map[string]consumerinfo.Pending, error) {
 	unknown, err := t.unknownConsumers(ctx)
 	if err != nil {
 		return nil, err
@@ -58,7 +60,7 @@ func (t *incrementWriter) readPending(ctx context.Context, isTransactional bool)
 		}
 	}
 
-	byName := map[string]contract.Pending{}
+	byName := map[string]consumerinfo.Pending{}
 	for _, consumer := range all {
 		description := consumer.Describe()
 		if description.IsTransactional != isTransactional {
@@ -79,8 +81,8 @@ func (t *incrementWriter) readPending(ctx context.Context, isTransactional bool)
 	return byName, nil
 }
 
-func (t *incrementWriter) pendingOf(ctx context.Context, consumer contract.Effects) (contract.Pending, error) {
-	cut := contract.Cut{}
+func (t *incrementWriter) pendingOf(ctx context.Context, consumer consumerinfo.Effects) (consumerinfo.Pending, error) {
+	cut := consumerinfo.Cut{}
 	for _, c := range t.copiers {
 		cut[c.at(0)] = c.nextCommand
 	}
@@ -97,7 +99,7 @@ func (t *incrementWriter) pendingOf(ctx context.Context, consumer contract.Effec
 
 // recordLostPosition records that a consumer has lost its offsets. A restore would otherwise treat it as new, and
 // repeat or skip its events.
-func (t *incrementWriter) recordLostPosition(consumer contract.Description) {
+func (t *incrementWriter) recordLostPosition(consumer consumerinfo.Description) {
 	pending := t.AfterCut[consumer.Name]
 	missing := t.partitionsWithoutOffset(consumer, pending)
 	if pending.HasLostPosition {
@@ -110,7 +112,7 @@ func (t *incrementWriter) recordLostPosition(consumer contract.Description) {
 
 // recordNewPartitions adds the partitions that a consumer has begun to read during the cut. After a restore, the
 // consumer would otherwise begin at the end, and skip the events since its first start.
-func (t *incrementWriter) recordNewPartitions(ctx context.Context, consumer contract.Effects) error {
+func (t *incrementWriter) recordNewPartitions(ctx context.Context, consumer consumerinfo.Effects) error {
 	description := consumer.Describe()
 	pending := t.BeforeCut[description.Name]
 	missing := t.partitionsWithoutOffset(description, pending)
@@ -132,7 +134,7 @@ func (t *incrementWriter) recordNewPartitions(ctx context.Context, consumer cont
 
 // partitionsWithoutOffset returns the partitions that a consumer reads, but has no offset in.
 func (t *incrementWriter) partitionsWithoutOffset(
-	consumer contract.Description, pending contract.Pending,
+	consumer consumerinfo.Description, pending consumerinfo.Pending,
 ) (missing []*partitionState) {
 	for _, p := range t.Partitions {
 		if _, hasOffset := pending.Next(p.at(0)); !hasOffset && consumer.ReadsAny(p.Log) {
@@ -164,7 +166,7 @@ func (t *incrementWriter) unknownConsumers(ctx context.Context) ([]string, error
 	known := t.Program.ConsumerNames(t.Settings)
 	// Consumers with effects always have the version 1. Their names contain no dot, so a group with a further dot
 	// belongs to a system with a longer prefix.
-	pattern := regexp.MustCompile(`^` + regexp.QuoteMeta(t.prefix) + `\.(` + contract.NamePattern + `)\.v1$`)
+	pattern := regexp.MustCompile(`^` + regexp.QuoteMeta(t.prefix) + `\.(` + consumerinfo.NamePattern + `)\.v1$`)
 	var names []string
 	for _, group := range groups.Groups() {
 		match := pattern.FindStringSubmatch(group)

@@ -24,7 +24,7 @@
 //  3. Copy further events up to T, and repeat until an iteration finds no more. A cause is recorded and committed
 //     before its effect, so the causes of all copied events have now been copied too (cut.go).
 //  4. Record the pending work of each transactional consumer for these events, such as the commands of a reactor that
-//     were not decided within the cut (contract.Effects). Then copy the new operations (operations.go).
+//     were not decided within the cut (consumerinfo.Effects). Then copy the new operations (operations.go).
 //  5. If the application has personal data, replace the key file (keys.go). Warn if pending work needs keys that the
 //     file omits (withheld.go).
 //

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
@@ -86,15 +86,15 @@ func TestFinalBackup(t *testing.T) {
 }
 
 func TestNewAddressesNeedDrainedSubscribers(t *testing.T) {
-	mails := contract.Description{Name: "mails", Kind: contract.Subscriber}
+	mails := consumerinfo.Description{Name: "mails", Kind: consumerinfo.Subscriber}
 	mails.Reads = map[string][]string{"purse": {"Sent"}}
-	pending := contract.Pending{Offsets: []event.Position{{Aggregate: "purse", Offset: 1}}}
+	pending := consumerinfo.Pending{Offsets: []event.Position{{Aggregate: "purse", Offset: 1}}}
 	check := func(tenant string, offset int64) error {
 		var r Restorer
 		r.tenant = tenant
 		e := &event.Envelope{Aggregate: "purse", Stream: "a", Type: "Sent", Offset: offset}
-		consumer := resumedConsumer{Progress: contract.NewProgress(mails, pending)}
-		return r.checkDrained(consumer, contract.RestoredEvent{Log: "purse", Original: e, Restored: e})
+		consumer := resumedConsumer{Progress: consumerinfo.NewProgress(mails, pending)}
+		return r.checkDrained(consumer, consumerinfo.RestoredEvent{Log: "purse", Original: e, Restored: e})
 	}
 
 	assert.NoError(t, check("", 1))

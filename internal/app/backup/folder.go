@@ -18,7 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -42,11 +42,11 @@ type manifest struct {
 	Partitions []*partitionState `json:"partitions"`
 	Schemas    file              `json:"schemas"`
 	// AfterCut and BeforeCut contain the pending work of each consumer, by name. See sectionOf.
-	AfterCut  map[string]contract.Pending `json:"reactors"`
-	BeforeCut map[string]contract.Pending `json:"subscribers"`
+	AfterCut  map[string]consumerinfo.Pending `json:"reactors"`
+	BeforeCut map[string]consumerinfo.Pending `json:"subscribers"`
 	// Others contains the pending work of consumers that existed in Kafka but not in the application that took the
 	// backup. They can be reactors, subscribers or projections.
-	Others map[string]contract.Pending `json:"others,omitempty"`
+	Others map[string]consumerinfo.Pending `json:"others,omitempty"`
 	// LostPositions contains the names of the reactors and outbound topics that had run, but had lost their offsets.
 	LostPositions []string `json:"lostPositions,omitempty"`
 	// IsFinal is true if the system was stopped and closed for this increment (see TakeFinal).
@@ -71,7 +71,7 @@ type manifest struct {
 }
 
 // sectionOf returns the map in which the manifest has the pending work of consumers like the given one.
-func (m *manifest) sectionOf(consumer contract.Description) map[string]contract.Pending {
+func (m *manifest) sectionOf(consumer consumerinfo.Description) map[string]consumerinfo.Pending {
 	if consumer.IsTransactional {
 		return m.AfterCut
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -445,7 +445,7 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 			for i := range placed {
 				buf = want.add(&placed[i], buf)
 				r.Events++
-				restored := contract.RestoredEvent{Log: cmd.log, Original: &cmd.events[i], Restored: &placed[i]}
+				restored := consumerinfo.RestoredEvent{Log: cmd.log, Original: &cmd.events[i], Restored: &placed[i]}
 				if err := r.planConsumers(restored); err != nil {
 					return err
 				}

@@ -8,14 +8,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
 // resumedConsumer is a consumer of the application, with its progress in the source.
 type resumedConsumer struct {
-	*contract.Progress
-	contract.Resumption
+	*consumerinfo.Progress
+	consumerinfo.Resumption
 }
 
 // resumeConsumers returns the application's consumers with effects. After an import from another event store, they
@@ -23,9 +23,9 @@ type resumedConsumer struct {
 func (r *Restorer) resumeConsumers() (all []resumedConsumer) {
 	for _, consumer := range r.Program.Effects() {
 		description := consumer.Describe()
-		progress := contract.AllHandled(description)
+		progress := consumerinfo.AllHandled(description)
 		if r.lastManifest != nil {
-			progress = contract.NewProgress(description, r.lastManifest.pendingOf(description))
+			progress = consumerinfo.NewProgress(description, r.lastManifest.pendingOf(description))
 		}
 
 		all = append(all, resumedConsumer{Progress: progress, Resumption: consumer.Resume(progress)})
@@ -35,7 +35,7 @@ func (r *Restorer) resumeConsumers() (all []resumedConsumer) {
 }
 
 // pendingOf returns the recorded work of a consumer.
-func (m *manifest) pendingOf(consumer contract.Description) contract.Pending {
+func (m *manifest) pendingOf(consumer consumerinfo.Description) consumerinfo.Pending {
 	pending := m.sectionOf(consumer)[consumer.Name]
 	if pending.HasNeverRun() { // The consumer may have been unknown to the release that took the backup.
 		pending = m.Others[consumer.Name]
@@ -46,7 +46,7 @@ func (m *manifest) pendingOf(consumer contract.Description) contract.Pending {
 }
 
 // planConsumers shows an event to the consumers during the first pass, and counts the events that they will handle.
-func (r *Restorer) planConsumers(e contract.RestoredEvent) error {
+func (r *Restorer) planConsumers(e consumerinfo.RestoredEvent) error {
 	for _, consumer := range r.consumers {
 		if err := r.checkDrained(consumer, e); err != nil {
 			return err
@@ -68,7 +68,7 @@ func (r *Restorer) planConsumers(e contract.RestoredEvent) error {
 // checkDrained returns an error if the restore changes addresses, and a consumer may have sent commands for an event
 // that it has not finished. These commands would get new IDs, and so take effect again. For a transactional consumer,
 // the backup records exactly which commands are missing.
-func (r *Restorer) checkDrained(consumer resumedConsumer, e contract.RestoredEvent) error {
+func (r *Restorer) checkDrained(consumer resumedConsumer, e consumerinfo.RestoredEvent) error {
 	if consumer.IsTransactional || (r.tenant == "" && len(r.renamed) == 0) {
 		return nil
 	}
@@ -83,8 +83,8 @@ func (r *Restorer) checkDrained(consumer resumedConsumer, e contract.RestoredEve
 }
 
 // restoredLog returns the new system as consumers see it.
-func (r *Restorer) restoredLog() contract.RestoredLog {
-	return contract.RestoredLog{
+func (r *Restorer) restoredLog() consumerinfo.RestoredLog {
+	return consumerinfo.RestoredLog{
 		System:      r.forConsumers(),
 		Partitions:  r.partitions,
 		Address:     r.address,
@@ -160,7 +160,7 @@ func (r *Restorer) noteWaitingConsumers() {
 }
 
 // missingConsumers returns the consumers in sections of the manifest that had run, but that the application lacks.
-func (r *Restorer) missingConsumers(sections ...map[string]contract.Pending) (missing []string) {
+func (r *Restorer) missingConsumers(sections ...map[string]consumerinfo.Pending) (missing []string) {
 	for _, section := range sections {
 		for name, pending := range section {
 			hasName := func(consumer resumedConsumer) bool { return consumer.Name == name }

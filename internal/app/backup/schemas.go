@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
 )
 
 // misreadTypes compares the application's event schemas with those in a backup's increment. It returns an error for

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -121,7 +121,7 @@ func testRestoredDrop(t *testing.T, server *pgserver.Server, db *pgx.Conn) {
 
 func (m *mailFixture) awaitNoLag() {
 	poll.Until(m.t, "the subscriber has handled all events", func() bool {
-		lags, _ := m.admin.Lag(m.t.Context(), contract.GroupID("", "mails", 1))
+		lags, _ := m.admin.Lag(m.t.Context(), consumerinfo.GroupID("", "mails", 1))
 		return len(lags) == 1 && lags.Sorted()[0].Lag.Total() == 0 && len(m.queue.List("mails", jobs.Waiting)) == 0
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -68,8 +68,8 @@ func (s System) connect() (*system, error) {
 func (s *system) topics(log string) topology.Topics { return topology.TopicsOf(s.prefix, log) }
 
 // forConsumers returns the system as consumers see it.
-func (s *system) forConsumers() contract.System {
-	system := contract.System{
+func (s *system) forConsumers() consumerinfo.System {
+	system := consumerinfo.System{
 		Prefix: s.prefix,
 		Logs:   s.Program.ByName(),
 		Client: s.client,
@@ -85,7 +85,7 @@ func (s *system) forConsumers() contract.System {
 
 // hasProgressInPostgres reports whether any consumer of events keeps its progress in PostgreSQL.
 func (s System) hasProgressInPostgres() bool {
-	return slices.ContainsFunc(s.Program.Effects(), func(c contract.Effects) bool {
+	return slices.ContainsFunc(s.Program.Effects(), func(c consumerinfo.Effects) bool {
 		return !c.Describe().IsTransactional
 	})
 }

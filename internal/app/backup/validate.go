@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 )
 
 // maxManifestBytes is enough for a manifest that lists about two million dead letters.
@@ -158,7 +158,7 @@ func (m *manifest) checkUnlistedPartitions(partitions map[event.Position]*partit
 // work. An offset may be beyond the partition's last event in the backup, because consumers keep running during a
 // backup.
 func (m *manifest) checkProgress(partitions map[event.Position]*partitionState) error {
-	for _, consumers := range []map[string]contract.Pending{m.AfterCut, m.BeforeCut, m.Others} {
+	for _, consumers := range []map[string]consumerinfo.Pending{m.AfterCut, m.BeforeCut, m.Others} {
 		for name, progress := range consumers {
 			seen := map[*partitionState]bool{}
 			for _, at := range progress.Offsets {

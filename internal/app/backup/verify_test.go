@@ -18,7 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 )
 
 // forgery is a copy of the sample backup that a test changes. seal gives it valid checksums again.
@@ -153,10 +153,10 @@ func TestForgedBackupsAreRejected(t *testing.T) {
 		{"other topic", first(func(m *manifest) { m.Partitions[0].TopicID = "00" }), "from another topic"},
 		{"impossible recorded time", replace(0, `"recordedtime":"20`, `"recordedtime":"29`), "before 2262"},
 		{"progress in an unknown partition", first(func(m *manifest) {
-			m.BeforeCut["mail"] = contract.Pending{Offsets: []event.Position{{Aggregate: "school", Partition: 77}}}
+			m.BeforeCut["mail"] = consumerinfo.Pending{Offsets: []event.Position{{Aggregate: "school", Partition: 77}}}
 		}), "mail has an offset in school/77"},
 		{"two offsets in one partition", first(func(m *manifest) {
-			m.AfterCut["pay"] = contract.Pending{Offsets: []event.Position{
+			m.AfterCut["pay"] = consumerinfo.Pending{Offsets: []event.Position{
 				m.Partitions[0].at(9),
 				m.Partitions[0].at(0),
 			}}

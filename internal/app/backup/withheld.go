@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 )
 
 // After an erasure or the deletion of a stream, the system retains the erased keys for the consumers that are behind.
@@ -19,7 +19,7 @@ import (
 
 // needsWithheldKey reports whether a consumer may need a withheld key for an event. withheld contains the versions of
 // the events with such keys in the same stream.
-func needsWithheldKey(consumer contract.Description, e *event.Envelope, withheld []event.Version) bool {
+func needsWithheldKey(consumer consumerinfo.Description, e *event.Envelope, withheld []event.Version) bool {
 	switch {
 	case len(withheld) == 0, e.Type == personal.ForgottenType, !consumer.Wants(e.Address().Log(), e.Type):
 		return false
@@ -56,7 +56,7 @@ func (t *incrementWriter) warnOfWithheldKeys(ctx context.Context) error {
 // countEventsWithoutKeys counts the pending events for which a consumer may need a withheld key. It also returns the
 // stream of one of these events.
 func (t *incrementWriter) countEventsWithoutKeys(
-	ctx context.Context, consumer contract.Description,
+	ctx context.Context, consumer consumerinfo.Description,
 ) (count int, example event.Address, err error) {
 	pending := t.sectionOf(consumer)[consumer.Name]
 	neverRead := t.partitionsWithoutOffset(consumer, pending)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -57,7 +57,7 @@ type placedCommand struct {
 
 // batchEvent is an event of the next transaction, with its record.
 type batchEvent struct {
-	contract.RestoredEvent
+	consumerinfo.RestoredEvent
 	record *kgo.Record
 }
 
@@ -223,7 +223,7 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 		rec := w.enc.Event(envelope, topics.Events)
 		w.records = append(w.records, rec)
 		w.batchEvents = append(w.batchEvents, batchEvent{
-			RestoredEvent: contract.RestoredEvent{Log: cmd.log, Original: &cmd.events[i], Restored: envelope},
+			RestoredEvent: consumerinfo.RestoredEvent{Log: cmd.log, Original: &cmd.events[i], Restored: envelope},
 			record:        rec,
 		})
 		outcome.Events = append(outcome.Events, envelope.Ref())

@@ -5,7 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
-	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/prepared"
 )
 
 // addPrepare checks and adds the entry's function of cqrsflow.Prepare, if there is one.

@@ -5,7 +5,7 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -20,7 +20,7 @@ func (p *Program) Consumers(settings *config.Settings, personalStores ...string)
 	}
 
 	for _, projection := range slices.Insert(p.ReadModels(), 0, consumerserver.HistoryProjection()) {
-		all = append(all, consumerserver.Definition{Projection: projection, Kind: contract.Projection})
+		all = append(all, consumerserver.Definition{Projection: projection, Kind: consumerinfo.Projection})
 	}
 
 	for _, subscriber := range p.Subscribers {
@@ -38,13 +38,13 @@ func (p *Program) Consumers(settings *config.Settings, personalStores ...string)
 }
 
 // kindOrder is the order of consumers. A search index comes after the projection whose rows it copies.
-var kindOrder = []contract.Kind{contract.Projection, contract.Subscriber, contract.Index}
+var kindOrder = []consumerinfo.Kind{consumerinfo.Projection, consumerinfo.Subscriber, consumerinfo.Index}
 
 // Verifiable returns the projections whose rows depend only on the events, so that they can be compared with the
 // log.
 func (p *Program) Verifiable(s *config.Settings) (out []readmodel.Projection) {
 	for _, c := range p.Consumers(s) {
-		if c.Kind == contract.Projection && !c.Unverifiable {
+		if c.Kind == consumerinfo.Projection && !c.Unverifiable {
 			out = append(out, c.Projection)
 		}
 	}

@@ -6,14 +6,14 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Effects returns the program's consumers whose work cannot be rebuilt from the log. personalStores names the
 // subscribers that store personal data in another release, and therefore skip no erasure in this one.
-func (p *Program) Effects(personalStores ...string) (all []contract.Effects) {
+func (p *Program) Effects(personalStores ...string) (all []consumerinfo.Effects) {
 	for _, r := range p.Reactors {
 		all = append(all, r.Effects())
 	}
@@ -36,15 +36,15 @@ func (p *Program) Effects(personalStores ...string) (all []contract.Effects) {
 }
 
 // Descriptions describes all consumers of the program, except for read models, which depend on the settings.
-func (p *Program) Descriptions() (all []contract.Description) {
+func (p *Program) Descriptions() (all []consumerinfo.Description) {
 	for _, consumer := range p.Effects() {
 		all = append(all, consumer.Describe())
 	}
 
 	for _, d := range p.Deadlines {
-		all = append(all, contract.Description{
+		all = append(all, consumerinfo.Description{
 			Name:      d.Name(),
-			Kind:      contract.Deadline,
+			Kind:      consumerinfo.Deadline,
 			Service:   consumerserver.ReactorService,
 			Commands:  []string{codec.Name(d.Command)},
 			AfterLoss: "Deadlines of the affected streams wait until their lists are rebuilt.",
@@ -69,9 +69,11 @@ func (p *Program) NamesWithEffects() (names []string) {
 	return names
 }
 
-// StoresForeignRecords reports whether any consumer has contract.Description.StoresForeignRecords.
+// StoresForeignRecords reports whether any consumer has consumerinfo.Description.StoresForeignRecords.
 func (p *Program) StoresForeignRecords() bool {
-	return slices.ContainsFunc(p.Descriptions(), func(d contract.Description) bool { return d.StoresForeignRecords })
+	return slices.ContainsFunc(p.Descriptions(), func(d consumerinfo.Description) bool {
+		return d.StoresForeignRecords
+	})
 }
 
 // ConsumerNames returns the names of the consumers of all kinds that the program can have.
@@ -88,7 +90,7 @@ func (p *Program) ConsumerNames(settings *config.Settings) (names []string) {
 // CheckConsumerName returns an error if a feature's consumer has an invalid name, or shares its name with another
 // consumer. Operators select all kinds of consumers by their names.
 func (p *Program) CheckConsumerName(name string) error {
-	if err := contract.CheckName(name); err != nil {
+	if err := consumerinfo.CheckName(name); err != nil {
 		return err
 	}
 

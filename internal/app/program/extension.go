@@ -6,12 +6,12 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // Extension is what a feature adds to one process. Feature.Open returns it. The zero value adds nothing.
@@ -21,7 +21,7 @@ import (
 // setting "start_wait" has passed. It must therefore start its goroutines and register its metrics last.
 type Extension struct {
 	// Verifier checks access tokens.
-	Verifier auth.Verifier
+	Verifier authn.Verifier
 	// Vault encrypts, decrypts and erases personal fields. It is not used before Connect has succeeded.
 	Vault Vault
 	// SchemaRegistry has the schemas of foreign topics.

@@ -10,9 +10,9 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
@@ -39,9 +39,9 @@ type Feature struct {
 	// Consumers returns the feature's consumers of the log.
 	Consumers func(*Program, *config.Settings) []consumerserver.Definition
 	// Effects returns the feature's consumers of events that cannot be rebuilt.
-	Effects func(*Program) []contract.Effects
+	Effects func(*Program) []consumerinfo.Effects
 	// Describe returns the feature's other consumers, such as those of foreign topics.
-	Describe func(*Program) []contract.Description
+	Describe func(*Program) []consumerinfo.Description
 	// Policies are added to the built-in policies.
 	Policies []policy.Source
 	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.

@@ -7,11 +7,11 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
@@ -27,7 +27,7 @@ type Services struct {
 	// Consumers manages the consumers. Its Store is nil unless the process has the role "api" or "project".
 	Consumers *consumerserver.Groups
 	// Effects are those of Program.Effects, with the subscribers as this process runs them.
-	Effects []contract.Effects
+	Effects []consumerinfo.Effects
 	// Queries returns the read side. It fails unless the process has the role "api" or "project".
 	Queries func() (*queryserver.Service, error)
 	// Vault is nil in a process without personal data, and Searcher in one without a search server.
@@ -40,9 +40,9 @@ type Services struct {
 // PublicPort contains what the handlers on the public port share.
 type PublicPort struct {
 	// Authenticator identifies callers. It is nil in a process without a public role.
-	Authenticator auth.Authenticator
+	Authenticator authn.Authenticator
 	// Verifiers and Login are the parts of the Authenticator. Login is the application's function, and may be nil.
-	Verifiers []auth.Verifier
+	Verifiers []authn.Verifier
 	Login     func(*http.Request) (principal.Principal, error)
 	// Streams are the open live queries.
 	Streams *sse.Streams

@@ -26,7 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -65,7 +65,8 @@ func newSystem(t *testing.T) program.BackupSystem {
 	for _, name := range []string{"purchases", "mails"} {
 		var offsets kadm.Offsets
 		offsets.AddOffset("cqrsflow.order.events", 0, first.Offset+1, -1)
-		require.NoError(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), contract.GroupID("", name, 1), offsets))
+		require.NoError(t,
+			kadm.NewClient(client).CommitAllOffsets(t.Context(), consumerinfo.GroupID("", name, 1), offsets))
 	}
 
 	settings.Kafka.Brokers = client.OptValue(kgo.SeedBrokers).([]string)
@@ -97,7 +98,7 @@ func TestRecoverCopyLeavesNoConsumerToChance(t *testing.T) {
 	assert.Contains(t, notes, "The subscriber mails waits for `consumer seek mails --to`")
 	assert.Contains(t, notes, "drops may be lost")
 
-	offsets, err := kadm.NewClient(s.Client).FetchOffsets(t.Context(), contract.GroupID("", "mails", 1))
+	offsets, err := kadm.NewClient(s.Client).FetchOffsets(t.Context(), consumerinfo.GroupID("", "mails", 1))
 	require.NoError(t, err)
 	state, _ := topology.ParseSubscriberState(offsets["cqrsflow.order.events"][0].Metadata)
 	assert.True(t, state.Copied, "the subscriber's offset is marked as that of a copy")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -93,7 +93,7 @@ func (s *survey) describeLostWork(losses []topology.Loss) (notes []string) {
 }
 
 // describeLostReactions warns if the losses include a consumer's dead letters, its commands or their events.
-func (s *survey) describeLostReactions(r contract.Description, losses []topology.Loss) (notes []string) {
+func (s *survey) describeLostReactions(r consumerinfo.Description, losses []topology.Loss) (notes []string) {
 	var lostTargets []string
 	for _, loss := range losses {
 		topics := s.topics(loss.Aggregate)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -34,7 +34,7 @@ type survey struct {
 
 // consumer is a consumer whose effects cannot be rebuilt from the log.
 type consumer struct {
-	contract.Description
+	consumerinfo.Description
 	// committed contains the offsets of its group before the recovery.
 	committed kadm.OffsetResponses
 

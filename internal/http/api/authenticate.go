@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // authenticate puts the principal into the request's context. It is called for every route except those with
@@ -22,7 +22,7 @@ func (s *Server) authenticate(call *Call, route *Route) error {
 	// without credentials.
 	isVisitor := err == nil && principal.FromContext(ctx).Kind == principal.Anonymous
 	if isVisitor && !s.admitsAnonymous(route) {
-		err = auth.ErrNoCredentials
+		err = authn.ErrNoCredentials
 	}
 
 	switch {
@@ -32,7 +32,7 @@ func (s *Server) authenticate(call *Call, route *Route) error {
 				WithHeader("Retry-After", "1"),
 			Cause: err,
 		}
-	case errors.Is(err, auth.ErrNoCredentials) && s.admitsAnonymous(route):
+	case errors.Is(err, authn.ErrNoCredentials) && s.admitsAnonymous(route):
 		call.NoCredentials = true
 		ctx = principal.NewContext(call.Request.Context(), principal.Principal{})
 	case err != nil:

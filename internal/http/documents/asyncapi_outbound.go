@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
-	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/protofile"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 

@@ -31,7 +31,10 @@ func TestCommentsAreCurrent(t *testing.T) {
 
 		return err
 	}
-	for _, dir := range []string{"../../../schemas", "../../schemas"} {
+	for _, dir := range []string{
+		"../../../schemas", "../../../auth/accounts/internal/schemas",
+		"../../testkit/schemas",
+	} {
 		if err := filepath.WalkDir(dir, readFile); err != nil {
 			t.Fatal(err)
 		}

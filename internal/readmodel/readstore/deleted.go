@@ -6,7 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 )
 
 // ErrDeleted is the error of History.State for a deleted stream. It wraps event.ErrNotFound and has the same text, so

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/schema/plain"
-	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/plain"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/prepared"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/cqrsflow/cqrsflow/internal/schema/plain"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/plain"
 )
 
 // UnknownField describes a field or an enum value in m that the schema neither declares nor reserves, such as

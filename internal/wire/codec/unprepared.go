@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/prepared"
 )
 
 // ValidateUnprepared is like [Validate], for a command whose prepared fields have not been filled in yet (see

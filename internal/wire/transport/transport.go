@@ -17,9 +17,9 @@ import (
 type Transport interface {
 	// Partitions returns the number of partitions of an aggregate type, or 0 if commands cannot be sent to the type.
 	Partitions(aggregate string) int32
-	// Do publishes a command and waits for its outcome: see publisher.Publisher.Do.
+	// Do publishes a command and waits for its outcome: see publisher.KafkaTransport.Do.
 	Do(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
-	// Await also waits for an event that results from the command: see publisher.Publisher.Await.
+	// Await also waits for an event that results from the command: see publisher.KafkaTransport.Await.
 	Await(
 		ctx context.Context,
 		c wire.Command,

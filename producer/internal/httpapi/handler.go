@@ -93,7 +93,7 @@ type Reads interface {
 	Progress() map[string]readstore.Progress
 }
 
-// Commands publishes commands and returns their outcomes; *publisher.Publisher implements it.
+// Commands publishes commands and returns their outcomes; *publisher.KafkaTransport implements it.
 type Commands interface {
 	// Publish returns once the command is durable.
 	Publish(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (transport.Receipt, error)
@@ -101,7 +101,7 @@ type Commands interface {
 	// the command was not published. transport.ErrPending means that the command was published and has no outcome yet.
 	// After any other event.ErrOutcomeUnknown, the command may have been published.
 	Do(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
-	// Await is like Do, but also waits for an event that follows from the command. See publisher.Publisher.
+	// Await is like Do, but also waits for an event that follows from the command. See publisher.KafkaTransport.
 	Await(
 		ctx context.Context,
 		c wire.Command,

@@ -96,7 +96,7 @@ func script(tx *decider.Tx, cmd *schoolv1.Enrol) error {
 // classEnv is a testEnv with the boundary "class", in which the streams belong to tenants.
 type classEnv struct {
 	*testEnv
-	pub *publisher.Publisher
+	pub *publisher.KafkaTransport
 }
 
 var classTopics = topology.TopicsOf("", "class")

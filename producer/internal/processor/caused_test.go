@@ -24,7 +24,7 @@ type causedEnv struct {
 	*testEnv
 	t        *testing.T
 	keys     *signature.Keyring
-	commands *publisher.Publisher
+	commands *publisher.KafkaTransport
 	change   func(*Config)
 	stop     func()
 	// sourceTime is the recorded time of the event that causes all commands.

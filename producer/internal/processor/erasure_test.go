@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -42,7 +42,7 @@ var personalAccounts = aggregates.MustTypeOf(decider.New[*hotelv1.Guest]("accoun
 // erasureEnv is a testEnv with one partition of personalAccounts.
 type erasureEnv struct {
 	*testEnv
-	commands *publisher.Publisher
+	commands *publisher.KafkaTransport
 }
 
 func newErasureEnv(t *testing.T) *erasureEnv {

@@ -30,7 +30,7 @@ import (
 
 // sendDeposits sends n deposits to a few streams and waits for their outcomes. If an outcome is unknown, it retries
 // with the same ID, as a client should.
-func (l *testEnv) sendDeposits(p *publisher.Publisher, prefix string, n int) {
+func (l *testEnv) sendDeposits(p *publisher.KafkaTransport, prefix string, n int) {
 	l.t.Helper()
 	ctx := l.context(60 * time.Second)
 	var wg sync.WaitGroup

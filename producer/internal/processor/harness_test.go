@@ -306,7 +306,7 @@ func (l *testEnv) run(p *Processor) (stop func()) {
 }
 
 // publisher runs a publisher until the test ends.
-func (l *testEnv) publisher(change ...func(*publisher.Config)) *publisher.Publisher {
+func (l *testEnv) publisher(change ...func(*publisher.Config)) *publisher.KafkaTransport {
 	l.t.Helper()
 	cfg := publisher.Config{Kafka: l.kafka, Aggregates: []string{"account"}, Logger: quiet}
 	for _, f := range change {
@@ -347,7 +347,7 @@ func command(stream, op string) wire.Command {
 func amount(n int) []byte { return fmt.Appendf(nil, `{"amount":%d}`, n) }
 
 // do publishes a command and returns its outcome.
-func (l *testEnv) do(p *publisher.Publisher, c wire.Command, body []byte) wire.Outcome {
+func (l *testEnv) do(p *publisher.KafkaTransport, c wire.Command, body []byte) wire.Outcome {
 	l.t.Helper()
 	o, err := p.Do(l.context(30*time.Second), c, "account", record.JSON, body)
 	if err != nil {

@@ -187,7 +187,7 @@ func (l *lossEnv) end(topic string) int64 {
 }
 
 // fill sends 40 deposits to five streams and waits for each outcome, so that snapshot rounds run in between.
-func (l *lossEnv) fill(p *publisher.Publisher) {
+func (l *lossEnv) fill(p *publisher.KafkaTransport) {
 	l.t.Helper()
 	for i := range 40 {
 		if o := l.do(p, command("s"+strconv.Itoa(i%5), "deposit"), amount(1)); o.Kind != event.Accepted {

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
-// endCondition decides whether outcomes end the wait of one call of [Publisher.Await].
+// endCondition decides whether outcomes end the wait of one call of [KafkaTransport.Await].
 type endCondition struct {
 	transport.Until
 
@@ -113,7 +113,7 @@ func (u *endCondition) findEnd(
 	return wire.Outcome{}, false
 }
 
-// Await is like [Publisher.Do], but after the command is accepted, it continues to wait for an event of one of the
+// Await is like [KafkaTransport.Do], but after the command is accepted, it continues to wait for an event of one of the
 // types in Until.Events. Only the command's own events, and events that reactors cause in response to them, end the
 // wait. Await identifies these events by [wire.Command.Origin], which other clients cannot forge. Until.Types
 // describes the exception.
@@ -124,7 +124,7 @@ func (u *endCondition) findEnd(
 //
 // If ctx ends after the command was accepted, Await returns the command's outcome and an error that wraps
 // [event.ErrOutcomeUnknown]. Send the same command again to continue waiting.
-func (p *Publisher) Await(
+func (p *KafkaTransport) Await(
 	ctx context.Context,
 	cmd wire.Command,
 	aggregate, contentType string,
@@ -178,7 +178,7 @@ func (p *Publisher) Await(
 }
 
 // awaitEnd returns the outcome that ends the wait after the accepted command with the outcome first.
-func (p *Publisher) awaitEnd(
+func (p *KafkaTransport) awaitEnd(
 	ctx context.Context,
 	first wire.Outcome,
 	reactions *follower,

@@ -73,7 +73,7 @@ func TestAwaitAsksAgainIfTheHistoryWasBehind(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	last, err := (&Publisher{lifetime: t.Context()}).awaitEnd(ctx, own, f, &until)
+	last, err := (&KafkaTransport{lifetime: t.Context()}).awaitEnd(ctx, own, f, &until)
 	assert.NoError(t, err)
 	assert.Equal(t, expiry.Events, last.Events)
 }

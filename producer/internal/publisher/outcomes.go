@@ -18,7 +18,7 @@ import (
 
 // run reads the outcomes topics, from their current ends, until the publisher closes. Then it closes the connections
 // and ends all remaining waits with event.ErrOutcomeUnknown.
-func (p *Publisher) run() {
+func (p *KafkaTransport) run() {
 	ctx := p.lifetime
 	defer close(p.closed)
 	defer p.waiters.failAll(fmt.Errorf("%w: shutting down", event.ErrOutcomeUnknown)) // runs after the client is closed
@@ -77,7 +77,7 @@ func (p *Publisher) run() {
 
 // outcomeEnds returns the end offsets of the outcomes topics, and the aggregate type of each topic. It retries until it
 // succeeds or ctx ends.
-func (p *Publisher) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.Offset, map[string]string, error) {
+func (p *KafkaTransport) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.Offset, map[string]string, error) {
 	aggregateByTopic := map[string]string{}
 	var topics []string
 	for aggregate, target := range p.targets {
@@ -110,7 +110,7 @@ func (p *Publisher) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.O
 }
 
 // listEndOffsets makes one attempt to read the end offsets, by topic and partition.
-func (p *Publisher) listEndOffsets(ctx context.Context, topics []string) (map[string]map[int32]kgo.Offset, error) {
+func (p *KafkaTransport) listEndOffsets(ctx context.Context, topics []string) (map[string]map[int32]kgo.Offset, error) {
 	listed, err := kadm.NewClient(p.client).ListEndOffsets(ctx, topics...)
 	if err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Config configures a Publisher. Zero fields have the defaults given below.
+// Config configures a KafkaTransport. Zero fields have the defaults given below.
 type Config struct {
 	// Kafka are the options for connecting to the brokers. Required.
 	Kafka []kgo.Opt
@@ -55,9 +55,9 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Publisher sends commands to their topics and receives their outcomes. Create it with [New], and call
-// [Publisher.Close] when it is no longer needed. It is safe for concurrent use.
-type Publisher struct {
+// KafkaTransport sends commands to their topics and receives their outcomes. Create it with [New], and call
+// [KafkaTransport.Close] when it is no longer needed. It is safe for concurrent use.
+type KafkaTransport struct {
 	cfg     Config
 	client  *kgo.Client // used only to produce
 	batcher batcher
@@ -91,7 +91,7 @@ const (
 
 // New connects to the brokers, reads the topics' partition counts, and starts to read the outcomes. ctx limits
 // only the call itself; Close ends the publisher. Errors wrap event.ErrConfig or event.ErrUnavailable.
-func New(ctx context.Context, cfg Config) (*Publisher, error) {
+func New(ctx context.Context, cfg Config) (*KafkaTransport, error) {
 	cfg.Prefix = cmp.Or(cfg.Prefix, topology.DefaultPrefix)
 	cfg.InFlight = cmp.Or(cfg.InFlight, defaultInFlight)
 	if cfg.Logger == nil {
@@ -111,7 +111,7 @@ func New(ctx context.Context, cfg Config) (*Publisher, error) {
 		return nil, fmt.Errorf("%w: publisher: %w", event.ErrConfig, err)
 	}
 
-	p := &Publisher{
+	p := &KafkaTransport{
 		cfg:     cfg,
 		client:  client,
 		targets: map[string]*target{},
@@ -165,14 +165,14 @@ var errClosed = errors.New("the publisher is closed")
 
 // Close closes the connections and stops reading outcomes. Call it after all outcomes have arrived: calls that are
 // still waiting fail with [event.ErrOutcomeUnknown], and later calls fail with [event.ErrUnavailable]. Close can be
-// called more than once, but must not be called from a callback of [Publisher.Enqueue].
-func (p *Publisher) Close() {
+// called more than once, but must not be called from a callback of [KafkaTransport.Enqueue].
+func (p *KafkaTransport) Close() {
 	p.stop(errClosed)
 	<-p.closed
 }
 
 // checkOpen returns an error that wraps event.ErrUnavailable if the publisher is closed.
-func (p *Publisher) checkOpen() error {
+func (p *KafkaTransport) checkOpen() error {
 	if p.lifetime.Err() != nil {
 		return fmt.Errorf("%w: %w", event.ErrUnavailable, context.Cause(p.lifetime))
 	}
@@ -181,7 +181,7 @@ func (p *Publisher) checkOpen() error {
 }
 
 // Partitions returns the number of partitions for a name in [Config.Aggregates], or 0 for any other name.
-func (p *Publisher) Partitions(aggregate string) int32 {
+func (p *KafkaTransport) Partitions(aggregate string) int32 {
 	if t := p.targets[aggregate]; t != nil {
 		return t.partitions
 	}
@@ -199,7 +199,7 @@ func (p *Publisher) Partitions(aggregate string) int32 {
 //   - [event.ErrUnknownType]: the aggregate type is not in [Config.Aggregates].
 //   - [event.ErrUnavailable]: the command was not stored.
 //   - [event.ErrOutcomeUnknown]: the command may have been stored.
-func (p *Publisher) Publish(
+func (p *KafkaTransport) Publish(
 	ctx context.Context,
 	cmd wire.Command,
 	aggregate, contentType string,
@@ -228,10 +228,10 @@ func (p *Publisher) Publish(
 // Do publishes a command and waits for its outcome until ctx ends. A rejection is not an error: check the outcome's
 // Kind.
 //
-// The errors are the same as for [Publisher.Publish]. In addition, if no outcome arrives in time, the error wraps
+// The errors are the same as for [KafkaTransport.Publish]. In addition, if no outcome arrives in time, the error wraps
 // [event.ErrOutcomeUnknown]. If the broker has acknowledged the command by then, the error also wraps
 // [transport.ErrPending].
-func (p *Publisher) Do(
+func (p *KafkaTransport) Do(
 	ctx context.Context,
 	cmd wire.Command,
 	aggregate, contentType string,
@@ -263,7 +263,7 @@ func (p *Publisher) Do(
 
 // timeoutError returns the category for an outcome that did not arrive in time: ErrPending if the broker has
 // acknowledged the command, and otherwise event.ErrOutcomeUnknown.
-func (p *Publisher) timeoutError(w *waiter) error {
+func (p *KafkaTransport) timeoutError(w *waiter) error {
 	p.waiters.mu.Lock()
 	defer p.waiters.mu.Unlock()
 	if w.offset >= 0 {
@@ -277,9 +277,9 @@ func (p *Publisher) timeoutError(w *waiter) error {
 // commands are waiting for their outcomes.
 //
 // If Enqueue returns an error, the command was not published and onDone is not called. Otherwise onDone is called
-// exactly once, from another goroutine, with the outcome or the error that [Publisher.Do] would have returned. The
+// exactly once, from another goroutine, with the outcome or the error that [KafkaTransport.Do] would have returned. The
 // callback must not block. If ctx ends before the outcome arrives, the callback receives an error.
-func (p *Publisher) Enqueue(
+func (p *KafkaTransport) Enqueue(
 	ctx context.Context,
 	cmd wire.Command,
 	aggregate, contentType string,
@@ -320,10 +320,10 @@ func (p *Publisher) Enqueue(
 
 // Ready returns a channel that is closed once the publisher has started to read outcomes. Do and Enqueue wait for this
 // automatically.
-func (p *Publisher) Ready() <-chan struct{} { return p.ready }
+func (p *KafkaTransport) Ready() <-chan struct{} { return p.ready }
 
 // newRecord completes, validates and signs a command, and returns its Kafka record and its tracing span.
-func (p *Publisher) newRecord(
+func (p *KafkaTransport) newRecord(
 	cmd *wire.Command,
 	aggregate, contentType string,
 	body []byte,
@@ -399,7 +399,7 @@ func errorType(err error) string {
 
 // send publishes a command and registers the onDone callback for its outcome. If send returns an error, onDone is not
 // called.
-func (p *Publisher) send(
+func (p *KafkaTransport) send(
 	ctx context.Context,
 	cmd *wire.Command,
 	aggregate, contentType string,
@@ -442,7 +442,7 @@ func (p *Publisher) send(
 }
 
 // produce writes a record with the next batch, and then calls onResult, which must not block.
-func (p *Publisher) produce(ctx context.Context, rec *kgo.Record, onResult func(error)) {
+func (p *KafkaTransport) produce(ctx context.Context, rec *kgo.Record, onResult func(error)) {
 	interval := batchInterval(time.Duration(p.writeTime.Load()), p.waiters.count())
 	p.batcher.send(interval, func() {
 		sent := time.Now()

@@ -17,7 +17,7 @@ import (
 //
 // Errors wrap [event.ErrNotFound] if the topic no longer contains the command, [event.ErrUnknownType] for an unknown
 // aggregate type, [event.ErrMalformed], or [event.ErrUnavailable].
-func (p *Publisher) Sent(ctx context.Context, outcome wire.Outcome) (*transport.Sent, error) {
+func (p *KafkaTransport) Sent(ctx context.Context, outcome wire.Outcome) (*transport.Sent, error) {
 	aggregate := outcome.Address().Log()
 	partition := outcome.Partition
 	offset := outcome.CommandOffset

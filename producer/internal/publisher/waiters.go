@@ -20,7 +20,7 @@ type waiters struct {
 		sync.Mutex
 		byID map[waitKey][]*waiter
 		// followers is indexed by event.Address.String, or by anyStream.
-		// A follower waits for the outcomes of the commands that reactors send (see Publisher.Await).
+		// A follower waits for the outcomes of the commands that reactors send (see KafkaTransport.Await).
 		followers map[string][]*follower
 	}
 }

@@ -10,10 +10,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/session"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
+	sessionv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/session/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // ByEmail returns the user with a normalised address. The row's Version is 0 if there is no such user.

@@ -13,10 +13,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/session"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/source"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
+	sessionv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/session/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
-	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
-	sourcev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 //go:embed migrations/*.sql

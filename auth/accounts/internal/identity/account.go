@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // account is the target of an authentication attempt: either a user, or an e-mail address that belongs to no user.

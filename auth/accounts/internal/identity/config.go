@@ -23,7 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// Commands sends commands and returns their outcomes. *publisher.Publisher implements it.
+// Commands sends commands and returns their outcomes. *publisher.KafkaTransport implements it.
 type Commands interface {
 	// Do waits for the outcome until the context's deadline.
 	Do(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)

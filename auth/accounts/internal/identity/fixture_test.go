@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/user"
 	"github.com/cqrsflow/cqrsflow/decider"
@@ -33,9 +34,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
@@ -213,8 +213,8 @@ func newFixture(t *testing.T, o options) *fixture {
 		Now:      f.now,
 	})
 	must(t, err)
-	gate, err := auth.New(auth.Config{
-		Verifiers: []auth.Verifier{identity.Verifier{Tokens: f.verifier, Sessions: f.accounts}},
+	gate, err := authn.New(authn.Config{
+		Verifiers: []authn.Verifier{identity.Verifier{Tokens: f.verifier, Sessions: f.accounts}},
 		Operator:  secret.Of(operatorToken),
 		Service:   "mailer",
 	})

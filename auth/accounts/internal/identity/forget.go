@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Receipt confirms that a user was erased, and when. Only the user's ID remains, in the log and in the audit table.

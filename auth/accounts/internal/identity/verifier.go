@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -19,11 +19,11 @@ type CurrentRoles interface {
 	Roles(ctx context.Context, user, session string) ([]string, error)
 }
 
-// Verifier is the auth.Verifier of users' access tokens.
+// Verifier is the authn.Verifier of users' access tokens.
 type Verifier struct {
 	// Tokens checks the token itself, as *token.Verifier does.
 	Tokens interface {
-		Caller(context.Context, secret.Text) (auth.Caller, error)
+		Caller(context.Context, secret.Text) (authn.Caller, error)
 	}
 	// Sessions checks that the token's session is still valid, and returns the user's current roles.
 	Sessions CurrentRoles
@@ -33,24 +33,24 @@ type Verifier struct {
 
 // Verify checks an access token. It also rejects a token whose session has ended, and a token with a role that the user
 // has since lost. A refreshed token contains only the remaining roles.
-func (v Verifier) Verify(ctx context.Context, accessToken secret.Text) (auth.Caller, error) {
+func (v Verifier) Verify(ctx context.Context, accessToken secret.Text) (authn.Caller, error) {
 	caller, err := v.Tokens.Caller(ctx, accessToken)
 	if err != nil {
-		return auth.Caller{}, err
+		return authn.Caller{}, err
 	}
 
 	roles, err := v.Sessions.Roles(ctx, caller.ID, caller.Session)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
-		return auth.Caller{}, auth.Reject("user %s, session %s: %w", caller.ID, caller.Session, err)
+		return authn.Caller{}, authn.Reject("user %s, session %s: %w", caller.ID, caller.Session, err)
 	case err != nil:
-		return auth.Caller{}, fmt.Errorf("%w: user %s, session %s: %w",
+		return authn.Caller{}, fmt.Errorf("%w: user %s, session %s: %w",
 			event.ErrUnavailable, caller.ID, caller.Session, err)
 	}
 
 	for _, role := range caller.Roles {
 		if !slices.Contains(roles, role) {
-			return auth.Caller{}, auth.Reject(
+			return authn.Caller{}, authn.Reject(
 				"user %s, session %s: the token has the role %s, which the user has lost",
 				caller.ID, caller.Session, role)
 		}

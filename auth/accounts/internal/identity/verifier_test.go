@@ -13,15 +13,15 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // verifier accepts "<user>" as the token of that user, who is a clerk and a customer.
 type verifier struct{ err error }
 
-func (v verifier) Caller(_ context.Context, t secret.Text) (auth.Caller, error) {
-	return auth.Caller{
+func (v verifier) Caller(_ context.Context, t secret.Text) (authn.Caller, error) {
+	return authn.Caller{
 		Principal: principal.Principal{
 			Kind:    principal.User,
 			ID:      t.Reveal(),
@@ -35,12 +35,12 @@ func (v verifier) Caller(_ context.Context, t secret.Text) (auth.Caller, error) 
 // provider accepts the tokens of another issuer, which begin with "idp-".
 type provider struct{}
 
-func (provider) Verify(_ context.Context, t secret.Text) (auth.Caller, error) {
+func (provider) Verify(_ context.Context, t secret.Text) (authn.Caller, error) {
 	if !strings.HasPrefix(t.Reveal(), "idp-") {
-		return auth.Caller{}, auth.Reject("it is not the provider's")
+		return authn.Caller{}, authn.Reject("it is not the provider's")
 	}
 
-	return auth.Caller{
+	return authn.Caller{
 		Principal: principal.Principal{Kind: principal.User, ID: t.Reveal(), Roles: []string{"clerk"}},
 	}, nil
 }
@@ -61,9 +61,9 @@ func (s sessions) Roles(_ context.Context, user, session string) ([]string, erro
 
 const operator = "a token of the operator"
 
-func authenticate(t *testing.T, cfg auth.Config, headers ...string) (auth.Caller, error) {
+func authenticate(t *testing.T, cfg authn.Config, headers ...string) (authn.Caller, error) {
 	t.Helper()
-	b, err := auth.New(cfg)
+	b, err := authn.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,17 +106,17 @@ func TestCallerIsAuthenticated(t *testing.T) {
 			sessions: sessions{err: down},
 			want:     "service:cli  [][]",
 		},
-		"nothing, and a token in the URL": {err: auth.ErrUnauthenticated},
-		"no token":                        {headers: []string{"Bearer "}, err: auth.ErrUnauthenticated},
-		"another scheme":                  {headers: []string{"Basic ada"}, err: auth.ErrUnauthenticated},
+		"nothing, and a token in the URL": {err: authn.ErrUnauthenticated},
+		"no token":                        {headers: []string{"Bearer "}, err: authn.ErrUnauthenticated},
+		"another scheme":                  {headers: []string{"Basic ada"}, err: authn.ErrUnauthenticated},
 		"two headers": {
 			headers: []string{"Bearer ada", "Bearer bea"},
-			err:     auth.ErrUnauthenticated,
+			err:     authn.ErrUnauthenticated,
 		},
 		"rejected": {
-			verifier: verifier{auth.ErrUnauthenticated},
+			verifier: verifier{authn.ErrUnauthenticated},
 			headers:  []string{"Bearer ada"},
-			err:      auth.ErrUnauthenticated,
+			err:      authn.ErrUnauthenticated,
 		},
 		"no keys to verify with": {
 			verifier: verifier{event.ErrUnavailable},
@@ -126,7 +126,7 @@ func TestCallerIsAuthenticated(t *testing.T) {
 		"the session has ended": {
 			sessions: sessions{err: event.ErrNotFound},
 			headers:  []string{"Bearer ada"},
-			err:      auth.ErrUnauthenticated,
+			err:      authn.ErrUnauthenticated,
 		},
 		"more roles than the token contains": {
 			sessions: sessions{roles: []string{"admin", "clerk", "customer"}},
@@ -136,7 +136,7 @@ func TestCallerIsAuthenticated(t *testing.T) {
 		"fewer roles than the token contains": {
 			sessions: sessions{roles: []string{"customer"}},
 			headers:  []string{"Bearer ada"},
-			err:      auth.ErrUnauthenticated,
+			err:      authn.ErrUnauthenticated,
 		},
 		"the database is unavailable": {
 			sessions: sessions{err: down},
@@ -148,8 +148,8 @@ func TestCallerIsAuthenticated(t *testing.T) {
 			tc.sessions.roles = []string{"clerk", "customer"}
 		}
 
-		c, err := authenticate(t, auth.Config{
-			Verifiers: []auth.Verifier{provider{}, Verifier{Tokens: tc.verifier, Sessions: tc.sessions}},
+		c, err := authenticate(t, authn.Config{
+			Verifiers: []authn.Verifier{provider{}, Verifier{Tokens: tc.verifier, Sessions: tc.sessions}},
 			Operator:  secret.Of(operator),
 			Service:   "cli",
 		}, tc.headers...)
@@ -169,30 +169,30 @@ func TestCallerIsAuthenticated(t *testing.T) {
 }
 
 func TestOtherTokensAreNotTheOperator(t *testing.T) {
-	if c, err := authenticate(t, auth.Config{
-		Verifiers: []auth.Verifier{
+	if c, err := authenticate(t, authn.Config{
+		Verifiers: []authn.Verifier{
 			provider{},
-			Verifier{Tokens: verifier{auth.ErrUnauthenticated}, Sessions: sessions{}},
+			Verifier{Tokens: verifier{authn.ErrUnauthenticated}, Sessions: sessions{}},
 		},
 	}, "Bearer  "); err == nil {
 		t.Errorf("an empty token is %+v", c)
 	}
 
-	if c, err := authenticate(t, auth.Config{
+	if c, err := authenticate(t, authn.Config{
 		Operator: secret.Of(operator),
 		Service:  "cli",
-	}, "Bearer ada"); !errors.Is(err, auth.ErrUnauthenticated) {
+	}, "Bearer ada"); !errors.Is(err, authn.ErrUnauthenticated) {
 		t.Errorf("got %+v, %v; want ErrUnauthenticated", c, err)
 	}
 }
 
 func TestConfigIsChecked(t *testing.T) {
-	for name, c := range map[string]auth.Config{
+	for name, c := range map[string]authn.Config{
 		"nobody":                    {},
 		"a token that is too short": {Operator: secret.Of("operator"), Service: "cli"},
 		"a token of nobody":         {Operator: secret.Of(operator)},
 	} {
-		if _, err := auth.New(c); !errors.Is(err, event.ErrConfig) {
+		if _, err := authn.New(c); !errors.Is(err, event.ErrConfig) {
 			t.Errorf("%s: got %v, want ErrConfig", name, err)
 		}
 	}

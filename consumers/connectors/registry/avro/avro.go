@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 )
 
 // Format returns the format for values of type V with an Avro schema, which is JSON without references. V is usually a

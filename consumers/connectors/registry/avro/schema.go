@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 )
 
 // node is a type of a schema. A named type is one node wherever it is used, so a recursive schema has cycles.

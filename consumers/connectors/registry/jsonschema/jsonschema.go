@@ -15,7 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 )
 
 // Format returns the format for values of type V with a JSON Schema. Without the keyword $schema, it is of draft 7. It

@@ -46,7 +46,7 @@ type Config struct {
 }
 
 // Console is an http.Handler that serves all pages. It is safe for concurrent use. It does not protect itself against
-// cross-site request forgery, so it must be behind a gateway or auth.Origins. Both reject forms from other sites.
+// cross-site request forgery, so it must be behind a gateway or authn.Origins. Both reject forms from other sites.
 type Console struct {
 	cfg     Config
 	client  *http.Client

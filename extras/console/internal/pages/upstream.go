@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // deviceCookie is set by the "identity" role. It exempts a device that has logged in before from the throttling that
@@ -145,7 +145,7 @@ func (c *call) request(method, path string, in, out any, header ...string) (http
 
 	c.copyClientInfo(req)
 	if c.session != nil && c.session.Custom != nil {
-		req = req.WithContext(auth.WithAuthenticated(req.Context(), *c.session.Custom))
+		req = req.WithContext(authn.WithAuthenticated(req.Context(), *c.session.Custom))
 	}
 
 	resp, err := c.client.Do(req)
@@ -253,8 +253,8 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer cancel()
 	defer context.AfterFunc(r.Context(), cancel)()
 	incoming := r.Clone(ctx)
-	if caller, ok := auth.Authenticated(r.Context()); ok {
-		incoming = incoming.WithContext(auth.WithAuthenticated(ctx, caller))
+	if caller, ok := authn.Authenticated(r.Context()); ok {
+		incoming = incoming.WithContext(authn.WithAuthenticated(ctx, caller))
 	}
 
 	incoming.RequestURI = r.URL.RequestURI()

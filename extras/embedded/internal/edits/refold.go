@@ -14,7 +14,7 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -148,7 +148,7 @@ func (d *editor) discardReadModels(ctx context.Context) error {
 func (d *editor) deleteGroupsBefore(ctx context.Context, model string, version int) error {
 	var groups []string
 	for earlier := 1; earlier < version; earlier++ {
-		groups = append(groups, contract.GroupID(d.prefix, model, earlier))
+		groups = append(groups, consumerinfo.GroupID(d.prefix, model, earlier))
 	}
 
 	deleted, err := d.admin.DeleteGroups(ctx, groups...)

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -143,7 +143,7 @@ func (d *dev) positionAtStart(ctx context.Context, client *kgo.Client, log strin
 	const unknownEpoch = -1
 	starts.Each(func(s kadm.ListedOffset) { offsets.AddOffset(s.Topic, s.Partition, s.Offset, unknownEpoch) })
 	for _, name := range names {
-		group := contract.GroupID(d.prefix, name, contract.EffectVersion)
+		group := consumerinfo.GroupID(d.prefix, name, consumerinfo.EffectVersion)
 		if err := admin.CommitAllOffsets(ctx, group, offsets); err != nil {
 			return fmt.Errorf("commit the offsets of %s: %w", group, err)
 		}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // IsRetained is the SQL condition for retained keys. It is also the condition of the index keys_retained.

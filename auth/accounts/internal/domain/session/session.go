@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	sessionv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/session/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
-	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
 )
 
 const (

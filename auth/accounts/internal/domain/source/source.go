@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/throttle"
+	sourcev1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
-	sourcev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1"
 )
 
 // FailureRetention is the time after the last attempt at which earlier failures stop counting, because network

@@ -3,8 +3,8 @@ package user
 import (
 	"slices"
 
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // rememberDevice records a device that the user has logged in from. Nothing changes if the device is already known

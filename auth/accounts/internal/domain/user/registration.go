@@ -3,9 +3,9 @@ package user
 import (
 	"google.golang.org/protobuf/proto"
 
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 func (d decision) register(c *userv1.RegisterUser) (decider.Events, error) {

@@ -3,7 +3,7 @@ package user_test
 import (
 	"testing"
 
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 func TestRegister(t *testing.T) {

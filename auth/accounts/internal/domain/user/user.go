@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/throttle"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
-	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Limits for decisions.

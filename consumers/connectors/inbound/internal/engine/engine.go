@@ -69,7 +69,7 @@ type Command struct {
 	RecordID string
 }
 
-// Publisher publishes commands, like publisher.Publisher.
+// Publisher publishes commands, like publisher.KafkaTransport.
 type Publisher interface {
 	Enqueue(
 		ctx context.Context,

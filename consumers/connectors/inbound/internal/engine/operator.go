@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -20,7 +20,7 @@ var _ admin.Consumer = (*Engine)(nil)
 const extentTimeout = 2 * time.Second
 
 // Kind implements admin.Consumer.
-func (e *Engine) Kind() contract.Kind { return contract.Inbound }
+func (e *Engine) Kind() consumerinfo.Kind { return consumerinfo.Inbound }
 
 // Groups implements admin.Consumer.
 func (e *Engine) Groups() []consumerstate.Group {
