@@ -80,99 +80,201 @@ linters:
         - -QF1001
         - -QF1008
     depguard:
+      # TestImportRulesMatchTheTree checks that each glob matches a file, and that each package exists.
       rules:
         1-event:
           list-mode: strict
-          files: ["**/event/*.go", "**/internal/security/secret/*.go", "!$test"]
+          files: ["${config-path}/event/*.go", "${config-path}/internal/security/secret/*.go", "!$test"]
           allow: [$gostd, github.com/cqrsflow/cqrsflow/internal/base/hidden, github.com/cqrsflow/cqrsflow/internal/wire/maxsize]
         1-principal:
           list-mode: strict
-          files: ["**/event/principal/*.go", "!$test"]
+          files: ["${config-path}/event/principal/*.go", "!$test"]
           allow: [$gostd, github.com/cqrsflow/cqrsflow/event$]
         2-decider:
           list-mode: strict
-          files: ["**/decider/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/wire, github.com/cqrsflow/cqrsflow/internal/aggregates, github.com/cqrsflow/cqrsflow/internal/schema/personal, github.com/cqrsflow/cqrsflow/internal/schema/prepared, github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1, google.golang.org/protobuf]
+          files: ["${config-path}/decider/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/cqrsflow/cqrsflow/event
+            - github.com/cqrsflow/cqrsflow/internal/aggregates
+            - github.com/cqrsflow/cqrsflow/internal/protobuf/personal
+            - github.com/cqrsflow/cqrsflow/internal/protobuf/prepared
+            - github.com/cqrsflow/cqrsflow/internal/wire
+            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1
+            - google.golang.org/protobuf
         2-topology:
           list-mode: strict
-          files: ["**/topology/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/wire, github.com/cqrsflow/cqrsflow/internal/base/backoff, github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient, github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog, github.com/twmb/franz-go]
+          files: ["${config-path}/topology/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/cqrsflow/cqrsflow/event
+            - github.com/cqrsflow/cqrsflow/internal/base/backoff
+            - github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient
+            - github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog
+            - github.com/cqrsflow/cqrsflow/internal/wire
+            - github.com/twmb/franz-go
         3-domain:
           list-mode: strict
-          files: ["**/internal/domain/**/*.go", "**/internal/domain/*.go", "**/experiments/internal/experiment/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/decider$, github.com/cqrsflow/cqrsflow/internal/wire, github.com/cqrsflow/cqrsflow/internal/schemas, github.com/cqrsflow/cqrsflow/schemas, github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain, google.golang.org/protobuf]
+          files: ["**/internal/domain/**", "**/experiments/internal/experiment/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain
+            - github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas
+            - github.com/cqrsflow/cqrsflow/decider$
+            - github.com/cqrsflow/cqrsflow/event
+            - github.com/cqrsflow/cqrsflow/internal/wire
+            - github.com/cqrsflow/cqrsflow/schemas
+            - google.golang.org/protobuf
         3-examples:
-          files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "**/examples/school/**/*.go", "**/examples/school/*.go", "**/docs/examples/depot/**/*.go", "**/docs/examples/depot/*.go", "!$test"]
+          files: ["${config-path}/examples/**", "${config-path}/docs/examples/depot/**", "!$test"]
           deny:
-            - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: the shop uses only what is promised"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: examples use only the supported API"}
+        3-examples-and-their-tests:
+          files: ["${config-path}/examples/**", "${config-path}/docs/examples/**"]
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/producer/server, desc: "rule 3: examples use only the supported API"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/server, desc: "rule 3: examples use only the supported API"}
+            - {pkg: github.com/cqrsflow/cqrsflow/query/server, desc: "rule 3: examples use only the supported API"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/enginetest, desc: "rule 3: examples use only the supported API"}
         3-no-examples:
-          files: ["**/*.go", "!**/examples/**", "!**/cmd/**", "!**/internal/cdnow/**", "!**/integration/**", "!**/testkit/**", "!**/enginetest/**", "!$test"]
+          files: ["**/*.go", "!${config-path}/examples/**", "!${config-path}/docs/examples/**", "!${config-path}/cmd/**", "!${config-path}/internal/app/cdnow/**",
+            "!${config-path}/integration/**", "!${config-path}/internal/testkit/**", "!${config-path}/consumers/enginetest/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/examples, desc: "rule 3: only tests and cmd know the sample shop"}
+        # Go's rule for folders named internal hides the engine of each stage from the other stages.
         4-producer:
-          files: ["**/internal/processor/**", "**/internal/publish/*.go", "**/producer/*.go", "!$test"]
+          files: ["${config-path}/producer/**", "!$test"]
           deny:
-            # With the slash, the package consumers itself is allowed. It has only errors and constants.
-            - {pkg: github.com/cqrsflow/cqrsflow/consumers/, desc: "rule 4: the write side and the read side meet only in the log"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/engine, desc: "rule 4: the write side and the read side meet only in the log"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/readside/readstore, desc: "rule 4: the write side and the read side meet only in the log"}
+            # With the slash, the packages consumers and query themselves are allowed. They have no engine.
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/, desc: "rule 4: the stages meet only in the log and in the tables"}
+            - {pkg: github.com/cqrsflow/cqrsflow/query/, desc: "rule 4: the stages meet only in the log and in the tables"}
         4-consumers:
-          files: ["**/internal/engine/**/*.go", "!**/consumers/inbound/**", "**/internal/readside/readstore/*.go", "**/compare/internal/**/*.go", "!$test"]
+          files: ["${config-path}/consumers/**", "!$test"]
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/producer/, desc: "rule 4: the stages meet only in the log and in the tables"}
+            - {pkg: github.com/cqrsflow/cqrsflow/query/, desc: "rule 4: the stages meet only in the log and in the tables"}
+        4-query:
+          files: ["${config-path}/query/**", "!$test"]
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the stages meet only in the log and in the tables"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/, desc: "rule 4: the stages meet only in the log and in the tables"}
+        4-write-side:
+          files: ["${config-path}/producer/*.go", "${config-path}/producer/internal/processor/**", "${config-path}/producer/internal/publisher/**", "!$test"]
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/readmodel, desc: "rule 4: the write side and the read side meet only in the log"}
+        4-read-side:
+          files: ["${config-path}/consumers/internal/**", "${config-path}/consumers/elasticsearch/internal/**", "${config-path}/variants/compare/internal/**",
+            "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the write side and the read side meet only in the log"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/processor, desc: "rule 4: the write side and the read side meet only in the log"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/publish, desc: "rule 4: the write side and the read side meet only in the log"}
-        5-features:
-          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/inbound/**", "!**/outbound/**", "!**/consumers/registry/**", "!**/consumers/replies/**", "!**/personaldata/**", "!**/consumers/elasticsearch/**", "!**/searchindex/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/projectiontest/**", "!**/examples/**", "!$test"]
+        4-below-the-stages:
+          files: ["${config-path}/internal/**", "${config-path}/schemas/**", "!${config-path}/internal/app/**", "!${config-path}/internal/testkit/**", "!$test"]
           deny:
-            - {pkg: github.com/cqrsflow/cqrsflow/auth/accounts, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/auth/oidc, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/web/gateway, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/web/console, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/variants/experiments, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/variants/compare, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/otlp, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/consumers/inbound, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/consumers/outbound, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/consumers/registry, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/consumers/replies, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/personaldata, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/embedded, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: below internal, only the assembly and test support import a stage"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers, desc: "rule 4: below internal, only the assembly and test support import a stage"}
+            - {pkg: github.com/cqrsflow/cqrsflow/query, desc: "rule 4: below internal, only the assembly and test support import a stage"}
+        4-servers:
+          files:
+            - "**/*.go"
+            # The assembly.
+            - "!${config-path}/*.go"
+            - "!${config-path}/internal/app/**"
+            - "!${config-path}/cli/**"
+            # The features.
+            - "!${config-path}/auth/**"
+            - "!${config-path}/consumers/connectors/**"
+            - "!${config-path}/consumers/elasticsearch/**"
+            - "!${config-path}/consumers/replies/**"
+            - "!${config-path}/extras/**"
+            - "!${config-path}/gateway/**"
+            - "!${config-path}/variants/**"
+            # Tests and benchmarks.
+            - "!$test"
+            - "!${config-path}/cmd/cqrsflow-bench/**"
+            - "!${config-path}/consumers/enginetest/**"
+            - "!${config-path}/consumers/projection/projectiontest/**"
+            - "!${config-path}/cqrsflowtest/**"
+            - "!${config-path}/integration/**"
+            - "!${config-path}/internal/testkit/**"
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/producer/server, desc: "rule 4: only the assembly, features and tests start a stage"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/server, desc: "rule 4: only the assembly, features and tests start a stage"}
+            - {pkg: github.com/cqrsflow/cqrsflow/query/server, desc: "rule 4: only the assembly, features and tests start a stage"}
+        4-enginetest:
+          files: ["**/*.go", "!${config-path}/cmd/cqrsflow-bench/**", "!${config-path}/consumers/enginetest/**", "!${config-path}/integration/**",
+            "!${config-path}/internal/testkit/**", "!$test"]
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/enginetest, desc: "rule 4: only tests and benchmarks reach into the engines of consumers"}
+        5-features:
+          files:
+            - "**/*.go"
+            - "!${config-path}/auth/**"
+            - "!${config-path}/consumers/connectors/**"
+            - "!${config-path}/consumers/elasticsearch/**"
+            - "!${config-path}/consumers/replies/**"
+            - "!${config-path}/extras/**"
+            - "!${config-path}/gateway/**"
+            - "!${config-path}/variants/**"
+            - "!${config-path}/internal/devserver/**"
+            # Programs and tests choose their features.
+            - "!$test"
+            - "!${config-path}/cmd/**"
+            - "!${config-path}/consumers/enginetest/**"
+            - "!${config-path}/consumers/projection/projectiontest/**"
+            - "!${config-path}/cqrsflowtest/**"
+            - "!${config-path}/docs/examples/**"
+            - "!${config-path}/examples/**"
+            - "!${config-path}/integration/**"
+            - "!${config-path}/internal/testkit/**"
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/auth, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/connectors, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/elasticsearch, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/embedded, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/engine/searchindex, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/replies, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/extras, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/gateway, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/variants, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/devserver, desc: "rule 5: the core imports no feature"}
         6-cedar:
-          files: ["**/*.go", "!**/internal/security/policy/*.go", "!$test"]
+          files: ["**/*.go", "!${config-path}/internal/security/policy/*.go", "!$test"]
           deny:
             - {pkg: github.com/cedar-policy/cedar-go, desc: "rule 6: only internal/security/policy imports Cedar"}
         6-pebble:
-          files: ["**/*.go", "!**/processor/internal/store/*.go", "!**/compare/internal/replay/*.go", "!**/testkit/**",
-            "!**/processor/disk_test.go"]
+          files: ["**/*.go", "!${config-path}/producer/internal/processor/internal/store/*.go",
+            "!${config-path}/producer/internal/processor/disk_test.go", "!${config-path}/variants/compare/internal/replay/*.go",
+            "!${config-path}/internal/testkit/**"]
           deny:
             - {pkg: github.com/cockroachdb/pebble, desc: "rule 6: only the stores of the processor and of compare import Pebble"}
         6-elasticsearch:
-          files: ["**/*.go", "!**/searchindex/elastic/*.go", "!**/internal/testkit/containers/*.go"]
+          files: ["**/*.go", "!${config-path}/consumers/elasticsearch/internal/elastic/*.go", "!${config-path}/internal/testkit/containers/*.go"]
           deny:
-            - {pkg: github.com/elastic, desc: "rule 6: only internal/engine/searchindex/elastic talks to Elasticsearch"}
+            - {pkg: github.com/elastic, desc: "rule 6: only consumers/elasticsearch/internal/elastic talks to Elasticsearch"}
         6-esapi:
-          files: ["**/searchindex/elastic/*.go"]
+          files: ["${config-path}/consumers/elasticsearch/internal/elastic/*.go"]
           deny:
             - {pkg: github.com/elastic/go-elasticsearch/v8$, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
             - {pkg: github.com/elastic/go-elasticsearch/v8/typedapi, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
             - {pkg: github.com/elastic/go-elasticsearch/v8/esutil, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
         7-below-engines:
-          files: ["**/internal/aggregates/**", "**/internal/base/**", "**/internal/config/**", "**/internal/contract/**", "**/internal/wire/**", "**/internal/kafka/**", "**/internal/postgres/**", "**/internal/readside/**", "**/internal/schema/**", "**/internal/security/**", "**/internal/telemetry/**", "!$test"]
+          files: ["${config-path}/internal/aggregates/**", "${config-path}/internal/base/**", "${config-path}/internal/config/**", "${config-path}/internal/consumerinfo/**",
+            "${config-path}/internal/kafka/**", "${config-path}/internal/pg/**", "${config-path}/internal/protobuf/**", "${config-path}/internal/readmodel/**",
+            "${config-path}/internal/security/**", "${config-path}/internal/telemetry/**", "${config-path}/internal/wire/**", "!$test"]
           deny:
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/engine, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/app, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/cli, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/http/api, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
+            - {pkg: github.com/cqrsflow/cqrsflow/cli, desc: "rule 7: the packages below the engines import nothing above them"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/app, desc: "rule 7: the packages below the engines import nothing above them"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/deployment, desc: "rule 7: the packages below the engines import nothing above them"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/http/api$, desc: "rule 7: the packages below the engines import nothing above them"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/http/documents, desc: "rule 7: the packages below the engines import nothing above them"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/http/routeapi, desc: "rule 7: the packages below the engines import nothing above them"}
         7-engines:
-          files: ["**/internal/engine/**", "!**/consumers/inbound/**", "!$test"]
+          files: ["${config-path}/consumers/internal/**", "${config-path}/consumers/elasticsearch/internal/**", "!${config-path}/consumers/internal/admin/**",
+            "!${config-path}/consumers/internal/httpapi/**", "!${config-path}/consumers/internal/monitor/**", "!$test"]
           deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/cli, desc: "rule 7: an engine imports nothing above it"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/app, desc: "rule 7: an engine imports nothing above it"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/cli, desc: "rule 7: an engine imports nothing above it"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/deployment, desc: "rule 7: an engine imports nothing above it"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/http, desc: "rule 7: an engine imports nothing above it"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/security/authn, desc: "rule 7: an engine imports nothing above it"}
   exclusions:
     generated: strict
     rules:

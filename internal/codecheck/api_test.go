@@ -259,7 +259,7 @@ func (s *sourceImporter) Import(importPath string) (*types.Package, error) {
 }
 
 func (s *sourceImporter) load(importPath string) (*types.Package, error) {
-	if importPath == "iter" { // the type arguments of an iterator can be types of this module
+	if importPath == "iter" || importPath == "sync/atomic" { // their type arguments can be types of this module
 		return importer.Default().Import(importPath)
 	}
 

@@ -33,18 +33,30 @@ func list(t *testing.T, args ...string) []string {
 	return slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
 }
 
+// folders returns a regular expression for the packages in folders of this module. It checks that the folders exist,
+// because a test would otherwise pass after a folder has moved.
+func folders(t *testing.T, names ...string) string {
+	t.Helper()
+	for _, name := range names {
+		assert.DirExists(t, name)
+	}
+
+	return regexp.QuoteMeta(modulePath) + "/(" + strings.Join(names, "|") + ")(/|$)"
+}
+
 // A program pays for a feature only if it imports it.
 func TestWhatAnImportLinks(t *testing.T) {
 	t.Chdir(root)
-	const features = `cqrsflow/cqrsflow/(auth|web|variants|otlp|personaldata|embedded|cli|examples|` +
-		`consumers/(elasticsearch|inbound|outbound|registry|replies))\b|` +
-		`kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
+	optional := folders(t, "auth", "cli", "consumers/connectors", "consumers/elasticsearch", "consumers/replies",
+		"examples", "extras", "gateway", "internal/devserver", "variants")
+	features := optional + `|kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
+	engines := folders(t, "consumers/internal", "internal/pg", "producer/internal/processor", "query/internal")
 	for pkg, limit := range map[string]struct {
 		modules   int
 		forbidden string
 	}{
 		".":          {70, features},
-		"./producer": {25, features + "|pebble|pgx|cedar"},
+		"./producer": {25, features + "|" + engines + "|pebble|pgx|cedar"},
 	} {
 		if modules := list(t, "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}",
 			pkg); len(modules) > limit.modules {
@@ -103,9 +115,8 @@ func TestLinkedModules(t *testing.T) {
 // that take longest to compile and that only optional features use.
 func TestFirstBuildStaysSmall(t *testing.T) {
 	t.Chdir(root)
-	const module = "github.com/cqrsflow/cqrsflow"
 	roots := []string{"./cmd/cqrsflow/init", "./cmd/protogo"}
-	imported := regexp.MustCompile(`"(` + regexp.QuoteMeta(module) + `[\w/]*)"`)
+	imported := regexp.MustCompile(`"(` + regexp.QuoteMeta(modulePath) + `[\w/]*)"`)
 	for _, pattern := range []string{"*.go.tmpl", "*/*.go.tmpl"} {
 		templates, err := filepath.Glob("cmd/cqrsflow/internal/scaffold/template/" + pattern)
 		require.NoError(t, err)
@@ -121,7 +132,7 @@ func TestFirstBuildStaysSmall(t *testing.T) {
 	}
 
 	expensive := regexp.MustCompile(`go-elasticsearch|google.golang.org/grpc|otel/(sdk|exporters)|gonum|testcontainers|` +
-		module + `/(examples|variants)/`)
+		folders(t, "examples", "variants"))
 	for _, compiled := range list(t, append([]string{"-deps"}, roots...)...) {
 		assert.NotRegexp(t, expensive, compiled)
 	}

@@ -16,7 +16,7 @@ var (
 	// folderReference matches "internal/kafka/record".
 	folderReference = regexp.MustCompile(
 		`(?:^|[\s(` + "`" +
-			`])((?:internal|consumers|producer|integration|cmd|examples)(?:/[a-z0-9-]+)+)(?:[^\w/.-]|\.\s|\.?$)`)
+			`])((?:internal|consumers|producer|extras|integration|cmd|examples)(?:/[a-z0-9-]+)+)(?:[^\w/.-]|\.\s|\.?$)`)
 	// memberReference matches "decider.Version" and "Process.start".
 	memberReference = regexp.MustCompile(`(?:^|[^\w./-])([A-Za-z]\w*)\.([A-Za-z]\w*)\b`)
 	// nameReference matches "verifySnapshots" and "TestFlow".
