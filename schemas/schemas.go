@@ -1,12 +1,15 @@
 // Package schemas encodes, decodes and validates protobuf messages as the HTTP API does. All functions are safe for
 // concurrent use.
 //
-// The packages below schemas/cqrsflow contain cqrsflow's own schemas, and the code that is generated from them:
+// The packages below schemas/cqrsflow define what is in the topics. They contain cqrsflow's own schemas, and the code
+// that is generated from them:
 //
 //   - cqrsflow/v1: the options for prepared and personal fields, and outcome and snapshot records
 //   - cqrsflow/type/v1: Money, for use in your schemas
 //   - cqrsflow/user/v1: user events
 //   - cqrsflow/experiment/v1: commands and events of experiments
+//
+// To learn the records, read cqrsflow/v1/outcome.proto first.
 package schemas
 
 import (

@@ -1,6 +1,9 @@
 // Package topology manages the topics of every aggregate type on Kafka, with their partitions and settings. It also
 // maps streams to partitions.
 //
+// Read names.go first, which names the topics. Then plan.go derives their settings, and verify.go compares them with
+// the cluster.
+//
 // The package is part of cqrsflow's implementation. Applications should not import it, and its API is not supported.
 package topology
 
