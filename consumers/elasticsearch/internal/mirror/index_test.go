@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
@@ -33,15 +32,6 @@ import (
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
-
-// connect returns a client with the default prefix, which is closed with the test.
-func connect(t testing.TB, url string) *elastic.Client {
-	t.Helper()
-	client, err := elastic.Connect(elastic.Config{URLs: []string{url}})
-	require.NoError(t, err)
-	t.Cleanup(client.Close)
-	return client
-}
 
 func open(t *testing.T) (*side, *elastictest.Server) {
 	t.Helper()

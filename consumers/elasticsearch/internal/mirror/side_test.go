@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package mirror_test
 
 import (
@@ -23,6 +25,15 @@ type side struct {
 	*searchtest.Side
 	Index    mirror.Index
 	Versions *mirror.Versions
+}
+
+// connect returns a client with the default prefix, which is closed with the test.
+func connect(t testing.TB, url string) *elastic.Client {
+	t.Helper()
+	client, err := elastic.Connect(elastic.Config{URLs: []string{url}})
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	return client
 }
 
 // newSide creates the tables in an empty database, and the index.
