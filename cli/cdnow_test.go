@@ -86,9 +86,9 @@ func TestParsePlain(t *testing.T) {
 
 	day := func(y, m, d int) time.Time { return time.Date(y, time.Month(m), d, 0, 0, 0, 0, time.UTC) }
 	want := []cdnow.Purchase{
-		{1, "00001", day(1997, 1, 1), 1, 1177},
-		{2, "2", day(1998, 6, 30), 3, 0},
-		{3, "003", day(1997, 1, 2), 1_000_000, 50},
+		{N: 1, Customer: "00001", Date: day(1997, 1, 1), Quantity: 1, Cents: 1177},
+		{N: 2, Customer: "2", Date: day(1998, 6, 30), Quantity: 3, Cents: 0},
+		{N: 3, Customer: "003", Date: day(1997, 1, 2), Quantity: 1_000_000, Cents: 50},
 	}
 	if d := cmp.Diff(want, all); d != "" {
 		t.Errorf("(-want +got):\n%s", d)

@@ -301,3 +301,19 @@ func TestResetAggregateIsRefused(t *testing.T) {
 		})
 	}
 }
+
+// The features read their files when the servers are running. A reset must not happen before a mistake in one is found.
+func TestResetDeletesNothingAfterAMistakeInAFeature(t *testing.T) {
+	dir := t.TempDir()
+	settings, err := config.Load(config.Input{Environ: []string{"CQRSFLOW_DATA=" + dir}})
+	require.NoError(t, err)
+	require.NoError(t, datadir.Claim(settings, datadir.Kafka))
+	data := filepath.Join(dir, datadir.Kafka, "data")
+	require.NoError(t, os.WriteFile(data, nil, 0o600))
+
+	args := devArgs(dir, "--reset", "--oidc-providers", filepath.Join(dir, "missing.yaml"))
+	code, _, stderr := runCLI(t, "", nil, args...)
+	assert.NotZero(t, code)
+	assert.Contains(t, stderr, "missing.yaml")
+	assert.FileExists(t, data)
+}

@@ -92,7 +92,8 @@ func (s *System) newApp(c cqrsflow.Config, parts []cqrsflow.Part) (_ *cqrsflow.A
 		return nil, err
 	}
 
-	return cqrsflow.New(c, append(parts, serversPart, s.part())...)
+	// The part of the System comes first, so that it can clean up after a later feature has failed to start.
+	return cqrsflow.New(c, slices.Concat([]cqrsflow.Part{s.part()}, parts, []cqrsflow.Part{serversPart})...)
 }
 
 // replaceSettings removes all settings from the environment, so that a test never uses configured servers, and adds

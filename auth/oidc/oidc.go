@@ -28,8 +28,9 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name: "oidc",
-		Open: open,
+		Name:      "oidc",
+		Preflight: preflight,
+		Open:      open,
 		Settings: config.Section{
 			Title:  "OpenID Connect",
 			Struct: c,
@@ -39,24 +40,34 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
-// open reads the providers, and returns the verifier of their tokens.
+func preflight(_ *program.Program, settings *config.Settings) error {
+	_, err := newVerifier(settings)
+	return err
+}
+
 func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
-	file := config.Of[Config](env.Settings).Providers
+	tokens, err := newVerifier(env.Settings)
+	return program.Extension{Verifier: tokens}, err
+}
+
+// newVerifier reads the providers, and returns the verifier of their tokens. It returns nil if none are configured.
+func newVerifier(settings *config.Settings) (authn.Verifier, error) {
+	file := config.Of[Config](settings).Providers
 	if file == "" {
-		return program.Extension{}, nil
+		return nil, nil
 	}
 
 	providers, err := token.ReadProviders(file)
 	if err != nil {
-		return program.Extension{}, env.Settings.InvalidValue("oidc.providers", err)
+		return nil, settings.InvalidValue("oidc.providers", err)
 	}
 
 	tokens, err := token.NewVerifier(token.VerifierConfig{Providers: providers})
 	if err != nil {
-		return program.Extension{}, env.Settings.InvalidValue("oidc.providers", err)
+		return nil, settings.InvalidValue("oidc.providers", err)
 	}
 
-	return program.Extension{Verifier: verifier{tokens, providers}}, nil
+	return verifier{tokens, providers}, nil
 }
 
 // verifier implements authn.Verifier. It checks only the token, because the providers manage the sessions and roles of

@@ -41,6 +41,7 @@ func (c Config) Part(indexes ...Index) cqrsflow.Part {
 	feature := program.FeaturePart(program.Feature{
 		Name:      "elasticsearch",
 		Consumers: consumersOf,
+		Preflight: preflight,
 		Open:      open,
 		Doctor:    doctor,
 		Settings: config.Section{

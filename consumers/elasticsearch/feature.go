@@ -98,6 +98,21 @@ func (s searcher) DeleteAll(ctx context.Context) error {
 	return err
 }
 
+// preflight checks the settings of the client, if the process fills or searches the indexes.
+func preflight(_ *program.Program, settings *config.Settings) error {
+	if !isConfigured(settings) || !deployment.HasRole(settings, config.RoleProject, config.RoleAPI) {
+		return nil
+	}
+
+	client, err := connect(settings)
+	if err != nil {
+		return err
+	}
+
+	client.Close()
+	return nil
+}
+
 // open creates the client, if Elasticsearch is configured and the process fills or searches the indexes.
 func open(ctx context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
 	var extension program.Extension

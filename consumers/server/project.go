@@ -40,7 +40,6 @@ func (g *Groups) openStore(ctx context.Context) error {
 	g.Store = store
 	g.env.Group.Defer("PostgreSQL connections", store.Close)
 	g.Queue = jobqueue.New(store.Pool(), g.Operations, g.env.Clock.At)
-	g.env.Group.Defer("calls of paused consumers", g.Queue.Close)
 	return nil
 }
 

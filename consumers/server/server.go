@@ -100,6 +100,7 @@ func Open(ctx context.Context, env *process.Env, cfg Config) (*Groups, error) {
 			return nil, err
 		}
 
+		// No later step needs a server, so Open is not called again with an open store.
 		if err := g.openProjections(); err != nil {
 			return nil, err
 		}
@@ -132,7 +133,7 @@ func Open(ctx context.Context, env *process.Env, cfg Config) (*Groups, error) {
 // newAdmin returns an Admin without consumers and without a database.
 func newAdmin(env *process.Env, cfg Config) *Admin {
 	prefix := env.Settings.General.Prefix
-	admin := &Admin{
+	created := &Admin{
 		Prefix:  prefix,
 		Logs:    aggregates.Names(cfg.Logs),
 		Types:   aggregates.ByName(cfg.Logs),
@@ -142,17 +143,21 @@ func newAdmin(env *process.Env, cfg Config) *Admin {
 		Log:     env.Log,
 	}
 	if env.Client != nil {
-		admin.Client = env.Client
-		admin.Kafka = kadm.NewClient(env.Client)
-		admin.States = consumerstate.New(env.Client, env.Kafka, prefix)
-		admin.Operations = operations.New(env.Client, env.Kafka, prefix)
+		created.Client = env.Client
+		created.Kafka = kadm.NewClient(env.Client)
+		created.States = consumerstate.New(env.Client, env.Kafka, prefix)
+		created.Operations = operations.New(env.Client, env.Kafka, prefix)
 	}
 
-	return admin
+	return created
 }
 
 // Start starts the roles "project" and "react", if the process has them.
 func (g *Groups) Start() {
+	if g.Queue != nil {
+		g.env.Group.Defer("calls of paused consumers", g.Queue.Close)
+	}
+
 	for _, consumer := range g.toStart {
 		g.run(consumer)
 	}

@@ -1,6 +1,6 @@
 // Package app is the assembly: it connects the three stages and the features of a program, and runs them. `cqrsflow
 // serve`, `cqrsflow dev` and applications that embed cqrsflow all start through one function, in start.go. Read that
-// file first. Everything stops in the reverse order, in the stages of package lifecycle.
+// file first. Package lifecycle stops the goroutines stage by stage, and then closes everything in the reverse order.
 //
 // The assembly imports no feature. Package program defines what a feature gets, and what it can return.
 //

@@ -62,7 +62,18 @@ func (a *App) newEnv(
 	ctx context.Context, host *process.Host, ports *ports, measured *processMetrics,
 ) (*process.Env, error) {
 	settings := host.Settings
-	if err := claimIdentity(host); err != nil {
+	if host.Has(config.RoleCommand, config.RoleReact) { // These roles write transactions under the name of the process.
+		lock, err := datadir.LockInstance(settings)
+		if err != nil {
+			return nil, err
+		}
+
+		host.Group.OnClose("name of the process", lock.Release)
+	}
+
+	keysErr := host.Secret(&settings.Principals.Keys, program.PrincipalKeysFile, "dev:")
+	tokenErr := host.Secret(&settings.Client.Token, "token", "")
+	if err := errors.Join(keysErr, tokenErr); err != nil {
 		return nil, err
 	}
 
@@ -118,24 +129,6 @@ func (a *App) newEnv(
 	})
 	host.Log.Info("starting", "roles", strings.Join(settings.Roles.Roles, ","), "ops", opsAddr)
 	return env, nil
-}
-
-// claimIdentity locks the name under which the process writes transactions. With an embedded Kafka, it also sets the
-// keys and the token, which it creates at the first start.
-func claimIdentity(host *process.Host) error {
-	settings := host.Settings
-	if host.Has(config.RoleCommand, config.RoleReact) {
-		lock, err := datadir.LockInstance(settings)
-		if err != nil {
-			return err
-		}
-
-		host.Group.OnClose("name of the process", lock.Release)
-	}
-
-	keysErr := host.Secret(&settings.Principals.Keys, program.PrincipalKeysFile, "dev:")
-	tokenErr := host.Secret(&settings.Client.Token, "token", "")
-	return errors.Join(keysErr, tokenErr)
 }
 
 // startTracer lets the features export telemetry. It returns the application's tracer, that of a feature, or nil.

@@ -10,12 +10,24 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
+
+// preflight returns the mistakes that the features find without a server.
+func preflight(prog *program.Program, settings *config.Settings) (err error) {
+	for _, feature := range prog.Features {
+		if feature.Preflight != nil {
+			err = errors.Join(err, feature.Preflight(prog, settings))
+		}
+	}
+
+	return err
+}
 
 // servers start the servers that features provide.
 type servers []program.StartServers

@@ -40,6 +40,10 @@ func SchemaRegistryOf(ctx context.Context) (*serde.Client, error) {
 		return nil, nil
 	}
 
+	if system := a.run.system.Load(); system != nil { // A handler may decode a record after its context has ended.
+		return system.schemaRegistry, nil
+	}
+
 	system, err := a.await(ctx)
 	if err != nil {
 		return nil, err

@@ -16,8 +16,8 @@ import (
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
-// start starts the roles of the process, from the servers to the public port. Each value is complete when it is passed
-// on. A step that needs a server is repeated while that server is unavailable.
+// start starts the roles of the process, from the servers to the public port. Each constructor gets the results of
+// earlier ones. From step 3 on, a constructor is called again while a server is unavailable.
 //
 // The caller must wait for the group, even after an error.
 func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error) {
@@ -32,7 +32,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 
 	ports, portsErr := openPorts(host)
 	servers, serversErr := prepareServers(prog, host)
-	if err := errors.Join(portsErr, serversErr); err != nil {
+	if err := errors.Join(portsErr, serversErr, preflight(prog, host.Settings)); err != nil {
 		return nil, err
 	}
 
@@ -74,6 +74,12 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 		return nil, err
 	}
 
+	// The publisher connects later. It is created now so that it is closed after the consumers, which may use it.
+	publisher, err := producerserver.LazyPublisher(env, prog.Names(), groups.Monitor)
+	if err != nil {
+		return nil, err
+	}
+
 	if err := watchServers(env, groups.Store); err != nil {
 		return nil, err
 	}
@@ -95,14 +101,16 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	groups.Start()
 
 	// 6. The publisher, which sends commands, and the read side, which runs queries.
-	senders, err := a.openSenders(ctx, env, groups.Monitor)
-	if err != nil {
-		return nil, err
+	// If no role publishes for its callers, the application's first command starts the publisher.
+	if deployment.PublishesCommands(env.Settings) {
+		if _, err := retry(ctx, env, func() (*producerserver.Publisher, error) { return publisher(ctx) }); err != nil {
+			return nil, err
+		}
 	}
 
 	searcher := features.searcher(groups.Store)
 	database := databaseOf(env, groups.Store)
-	queries := a.lazyQueries(ctx, env, database, features, searcher, senders.Publisher)
+	queries := a.lazyQueries(ctx, env, database, features, searcher, publisher)
 
 	// 7. The work of the features, which can use all three stages.
 	public, err := a.newPublicPort(env, ports, features.verifiers)
@@ -114,7 +122,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 		Env:        env,
 		Program:    prog,
 		App:        a,
-		Senders:    senders,
+		Senders:    a.newSenders(env, publisher),
 		Consumers:  groups,
 		Effects:    prog.Effects(log.personalStores...),
 		Queries:    queries,
@@ -155,7 +163,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 		customPool:     lazyCustomPool(host),
 		schemaRegistry: features.schemaRegistry,
 	}
-	return system, system.announce(ports)
+	return system, system.serve(ports)
 }
 
 // consumersConfig describes the consumers of the program, with the stores and clients that features provide for them.
@@ -189,23 +197,7 @@ func startProcessor(ctx context.Context, env *process.Env, role producerserver.C
 	return producerserver.Start(ctx, env, role)
 }
 
-// openSenders returns the senders of commands. It starts their publisher if a role publishes for its callers. In other
-// processes, the application's first command starts it.
-func (a *App) openSenders(
-	ctx context.Context, env *process.Env, observer producerserver.Observer,
-) (producerserver.Senders, error) {
-	publisher, err := producerserver.LazyPublisher(env, a.program.Names(), observer)
-	if err != nil {
-		return producerserver.Senders{}, err
-	}
-
-	if deployment.PublishesCommands(env.Settings) {
-		_, err = retry(ctx, env, func() (*producerserver.Publisher, error) { return publisher(ctx) })
-	}
-
-	return a.newSenders(env, publisher), err
-}
-
+// newSenders returns the senders that prepare and sign commands for a publisher.
 func (a *App) newSenders(env *process.Env, publisher producerserver.PublisherFunc) producerserver.Senders {
 	return producerserver.Senders{
 		Publisher: publisher,
@@ -214,8 +206,8 @@ func (a *App) newSenders(env *process.Env, publisher producerserver.PublisherFun
 	}
 }
 
-// announce serves the public port and the API for operators, and reports that the process has started.
-func (s *System) announce(ports *ports) error {
+// serve serves the public port and the API for operators, and reports that the process has started.
+func (s *System) serve(ports *ports) error {
 	attrs := []any{"roles", strings.Join(s.Settings.Roles.Roles, ",")}
 	if ports.public != nil { // Otherwise the application serves the handler, or no role is public.
 		if err := ports.servePublic(s.Host, s.handler); err != nil {

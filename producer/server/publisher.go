@@ -54,7 +54,7 @@ func LazyPublisher(env *process.Env, logs []string, observer Observer) (Publishe
 		Tracer:    env.Tracer,
 		Logger:    env.Log,
 	}
-	env.Group.Defer("publisher", lazy.close) // This runs after all users of the publisher have ended.
+	env.Group.Defer("publisher", lazy.close)
 	return lazy.get, env.Register(measured.collectors()...)
 }
 

@@ -59,6 +59,7 @@ func Part(spec Spec) cqrsflow.Part {
 		Recovered: recovered,
 		Commands:  subcommands,
 		Doctor:    doctor,
+		Preflight: preflight,
 		Open:      open,
 		Backup: &program.Backup{
 			Description: "the progress and the stored records of inbound topics",

@@ -30,15 +30,20 @@ const (
 	beginTimeout = 5 * time.Second
 )
 
-// open implements program.Feature.Open. The role "project" reads no inbound topic, but serves the requests of
-// operators, as it does for the other dead letters in PostgreSQL.
-func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+// preflight implements program.Feature.Preflight.
+func preflight(prog *program.Program, settings *config.Settings) error {
 	for _, spec := range program.Items[Spec](prog) {
-		if err := spec.checkForeign(env.Settings.General.Prefix); err != nil {
-			return program.Extension{}, err
+		if err := spec.checkForeign(settings.General.Prefix); err != nil {
+			return err
 		}
 	}
 
+	return nil
+}
+
+// open implements program.Feature.Open. The role "project" reads no inbound topic, but serves the requests of
+// operators, as it does for the other dead letters in PostgreSQL.
+func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
 	if !env.Has(role, config.RoleProject) {
 		return program.Extension{}, nil
 	}

@@ -41,9 +41,31 @@ func Part(spec Spec) cqrsflow.Part {
 		definition.Events = append(definition.Events, handler.event)
 	}
 
-	feature := program.Feature{Name: "outbound", Validate: checkFormats, Open: open, Doctor: doctor, Commands: commands}
+	feature := program.Feature{
+		Name:      "outbound",
+		Validate:  checkFormats,
+		Preflight: preflight,
+		Open:      open,
+		Doctor:    doctor,
+		Commands:  commands,
+	}
 	part := program.ItemPart(feature, spec)
 	return program.WithEntry(part, catalog.Entry{Outbound: definition, Err: spec.validate()})
+}
+
+// preflight implements program.Feature.Preflight.
+func preflight(prog *program.Program, settings *config.Settings) error {
+	for _, spec := range program.Items[Spec](prog) {
+		if err := spec.checkForeign(settings.General.Prefix); err != nil {
+			return err
+		}
+
+		if err := spec.checkRules(); err != nil {
+			return err
+		}
+	}
+
+	return nil
 }
 
 // open adds the outbound topics to the AsyncAPI document, and creates them in an embedded Kafka. The role "react" runs
@@ -52,14 +74,6 @@ func open(_ context.Context, prog *program.Program, env *process.Env) (program.E
 	specs := program.Items[Spec](prog)
 	var served program.Served
 	for _, spec := range specs {
-		if err := spec.checkForeign(env.Settings.General.Prefix); err != nil {
-			return program.Extension{}, err
-		}
-
-		if err := spec.checkRules(); err != nil {
-			return program.Extension{}, err
-		}
-
 		served.API.Outbound = append(served.API.Outbound, spec.describe())
 	}
 

@@ -32,7 +32,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -140,8 +139,7 @@ func TestOwnTopicsAreRejected(t *testing.T) {
 			spec := notes
 			spec.Topic = topic
 			prog, settings := newProgram(t, spec, "CQRSFLOW_PREFIX=shop.eu")
-			env := &process.Env{Host: &process.Host{Settings: settings}}
-			_, err := prog.Feature("outbound").Open(t.Context(), prog, env)
+			err := prog.Feature("outbound").Preflight(prog, settings)
 			if errors.Is(err, event.ErrConfig) != wantRejected {
 				t.Errorf("got %v; want it to be rejected: %v", err, wantRejected)
 			}

@@ -46,9 +46,10 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name:  serde.Feature,
-		Check: check,
-		Open:  open,
+		Name:      serde.Feature,
+		Check:     check,
+		Preflight: preflight,
+		Open:      open,
 		Settings: config.Section{
 			Title: "Schema registry of foreign topics",
 			About: "The registry with the schemas of inbound and outbound topics (registry.Part). See " +
@@ -67,15 +68,26 @@ func check(settings *config.Settings, local bool) error {
 	return settings.RequireKeys("a program with registry.Part", "foreign_registry.url")
 }
 
+// preflight implements program.Feature.Preflight.
+func preflight(_ *program.Program, settings *config.Settings) error {
+	_, err := newClient(settings)
+	return err
+}
+
 // open implements program.Feature.Open.
 func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
-	settings := config.Of[Config](env.Settings)
-	client, err := serde.NewClient(serde.Config{
-		URL:      settings.URL,
-		Username: settings.Username,
-		Password: settings.Password,
-		Register: settings.Register,
+	client, err := newClient(env.Settings)
+	return program.Extension{SchemaRegistry: client}, err
+}
+
+// newClient does not contact the registry.
+func newClient(settings *config.Settings) (*serde.Client, error) {
+	cfg := config.Of[Config](settings)
+	return serde.NewClient(serde.Config{
+		URL:      cfg.URL,
+		Username: cfg.Username,
+		Password: cfg.Password,
+		Register: cfg.Register,
 		Section:  "foreign_registry",
 	})
-	return program.Extension{SchemaRegistry: client}, err
 }

@@ -39,7 +39,8 @@ type Extension struct {
 	Searcher func(pg.DB) reads.Searcher
 	// Serve starts the feature's work while the stages are running, and returns what the process must serve for it.
 	Serve func(context.Context, *Services) (Served, error)
-	// Front returns the handler of the public port, which passes requests on to the backends.
+	// Front returns the handler of the public port, which passes requests on to the backends. Only one feature of a
+	// program can have it, and the same holds for Searcher and Vault.
 	Front func(services *Services, backends map[string]http.Handler) (http.Handler, error)
 }
 

@@ -30,8 +30,9 @@ type Services struct {
 	Effects []consumerinfo.Effects
 	// Queries returns the read side. It fails unless the process has the role "api" or "project".
 	Queries func() (*queryserver.Service, error)
-	// Vault is nil in a process without personal data, and Searcher in one without a search server.
-	Vault    Vault
+	// Vault is nil unless the program has the feature for personal data, and a role of the process reads events.
+	Vault Vault
+	// Searcher is nil in a process without a search server.
 	Searcher reads.Searcher
 
 	PublicPort
@@ -50,7 +51,7 @@ type PublicPort struct {
 	AwaitRequests func()
 }
 
-// Authenticate implements api.Authenticate with the Authenticator.
+// Authenticate is the Authenticator as an api.Authenticate.
 func (p PublicPort) Authenticate(r *http.Request) (context.Context, error) {
 	caller, err := p.Authenticator.Authenticate(r.Context(), r)
 	return principal.NewContext(r.Context(), caller.Principal), err

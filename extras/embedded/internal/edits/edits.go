@@ -91,8 +91,8 @@ type editor struct {
 	history evolution.History
 }
 
-// leaveUnchanged is the step of a process that does not adapt the data. It deletes the checksum, because the process is
-// about to store states that another executable must not trust.
+// leaveUnchanged replaces the steps in a process that does not adapt the data. It deletes the checksum, because the
+// process is about to store states that another executable must not trust.
 func leaveUnchanged(prog *program.Program, host *process.Host) error {
 	d, err := newDev(prog, host)
 	if err != nil {
