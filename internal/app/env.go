@@ -139,7 +139,8 @@ func (a *App) startTracer(ctx context.Context, host *process.Host, metrics prome
 			continue
 		}
 
-		if started := feature.Tracer(ctx, host, metrics); tracer == nil {
+		started := feature.Tracer(ctx, host, metrics)
+		if tracer == nil {
 			tracer = started
 		}
 	}

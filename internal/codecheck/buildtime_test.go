@@ -23,7 +23,6 @@ func TestPebbleIsCompiledInFewPackages(t *testing.T) {
 		modulePath + "/producer/internal/processor",
 		modulePath + "/producer/internal/processor/internal/store",
 	}
-	onlyForTests := []string{modulePath + "/producer/server.NewProcessor"}
 
 	packages := &sourceImporter{files: token.NewFileSet(), loaded: map[string]*types.Package{pebblePath: pebbleStub()}}
 	paths := map[string]string{}
@@ -31,7 +30,7 @@ func TestPebbleIsCompiledInFewPackages(t *testing.T) {
 		pkg, err := packages.Import(importPath)
 		require.NoError(t, err)
 		for _, name := range slices.Backward(pkg.Scope().Names()) {
-			if !token.IsExported(name) || slices.Contains(onlyForTests, importPath+"."+name) {
+			if !token.IsExported(name) {
 				continue
 			}
 

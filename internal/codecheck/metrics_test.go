@@ -20,11 +20,11 @@ type metric struct {
 
 const metricPrefix = "cqrsflow_"
 
-// metricHelpers are the functions with the parameters (name, help, …, labels...) that create a metric. The map has the
-// kind of metric by file and function.
-var metricHelpers = map[string]map[string]string{
-	"internal/telemetry/metrics/metrics.go": {"newCounter": "counter", "newHistogram": "histogram"},
-}
+// helpersFile defines the metricHelpers.
+const helpersFile = "internal/telemetry/metrics/metrics.go"
+
+// metricHelpers contains the kind of metric that each function with the parameters (name, help, …, labels...) creates.
+var metricHelpers = map[string]string{"metrics.NewCounter": "counter", "metrics.NewHistogram": "histogram"}
 
 // metricsOf returns the metrics that a file defines. It returns a problem for each definition that it cannot read, so
 // that no metric is left out silently.
@@ -53,7 +53,7 @@ type metricReader struct {
 
 func (r *metricReader) readCall(call *ast.CallExpr) {
 	function := types.ExprString(call.Fun)
-	helperKind, isHelper := metricHelpers[r.file.path][function]
+	helperKind, isHelper := metricHelpers[function]
 	switch {
 	case isHelper:
 		r.add(call, metric{
@@ -97,7 +97,7 @@ func (r *metricReader) readOptions(literal *ast.CompositeLit) {
 		}
 	}
 
-	if name, ok := fields["Name"].(*ast.Ident); ok && name.Name == "name" && metricHelpers[r.file.path] != nil {
+	if name, ok := fields["Name"].(*ast.Ident); ok && name.Name == "name" && r.file.path == helpersFile {
 		return // This is the body of a helper, whose calls are read instead.
 	}
 
@@ -120,7 +120,7 @@ func (r *metricReader) labels(list ast.Expr) []string {
 		}
 	}
 
-	if name != "nil" && metricHelpers[r.file.path] == nil {
+	if name != "nil" && r.file.path != helpersFile {
 		r.report(list, "write the labels as a literal")
 	}
 

@@ -1,15 +1,33 @@
 package server
 
-import "github.com/cqrsflow/cqrsflow/producer/internal/processor"
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/producer/internal/processor"
+)
+
+// Processor reads commands from their topics, decides them, and appends their events and outcomes. It is an interface
+// so that the importers of this package do not compile the generic types of the local store again.
+type Processor interface {
+	// Run decides commands until ctx ends.
+	Run(ctx context.Context) error
+	// Status returns the assigned partitions, and whether all workers have joined the consumer group.
+	Status() (partitions []processor.Partition, joined bool, joinErr error)
+}
 
 type (
-	// Processor reads commands from their topics, decides them, and appends their events and outcomes.
-	Processor = processor.Processor
-	// ProcessorConfig configures a Processor.
+	// ProcessorConfig configures a processor.
 	ProcessorConfig = processor.Config
-	// ProcessorHooks observe the work of a Processor.
+	// ProcessorHooks observe the work of a processor.
 	ProcessorHooks = processor.Hooks
 )
 
 // NewProcessor returns a processor without the rest of the role command, for tests and benchmarks.
-func NewProcessor(cfg ProcessorConfig) (*Processor, error) { return processor.NewProcessor(cfg) }
+func NewProcessor(cfg ProcessorConfig) (Processor, error) {
+	created, err := processor.NewProcessor(cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	return created, nil
+}

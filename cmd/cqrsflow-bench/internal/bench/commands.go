@@ -272,7 +272,7 @@ func (t *traffic) order() (c wire.Command, body proto.Message) {
 }
 
 // newProcessor returns a processor for the benchmark's topics.
-func (t *traffic) newProcessor(hooks producerserver.ProcessorHooks) (*producerserver.Processor, error) {
+func (t *traffic) newProcessor(hooks producerserver.ProcessorHooks) (producerserver.Processor, error) {
 	cfg := producerserver.ProcessorConfig{
 		Kafka:    t.kafka,
 		Prefix:   t.prefix,
@@ -295,7 +295,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 	done := 0
 	todo := t.published - t.decided
 	finished := make(chan struct{})
-	var proc *producerserver.Processor
+	var proc producerserver.Processor
 	onTransaction := func(commands int, took time.Duration, committed bool) {
 		if !committed || commands == 0 {
 			return
@@ -350,7 +350,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 
 // servesAll reports whether the processor serves all partitions. That takes a moment, because the workers join the
 // group one by one.
-func servesAll(p *producerserver.Processor, partitions int) bool {
+func servesAll(p producerserver.Processor, partitions int) bool {
 	parts, joined, _ := p.Status()
 	n := 0
 	for _, part := range parts {
