@@ -138,19 +138,15 @@ func (a *Admin) Resume(ctx context.Context, request operator.ResumeRequest) (ope
 // repetitions says what the consumers of each kind may repeat after a loss.
 var repetitions = map[consumerinfo.Kind]string{
 	consumerinfo.Subscriber: "It may repeat the calls to other systems that it made before the loss. `jobs list` " +
-		"shows " +
-		"the waiting and the dropped jobs; drop those that must not be repeated. A backup or a copy of the log lacks " +
-		"the later drops. If PostgreSQL has lost jobs, the subscriber also needs a `consumer seek`.",
+		"shows the waiting and the dropped jobs; drop those that must not be repeated. A backup or a copy of the log " +
+		"lacks the later drops. If PostgreSQL has lost jobs, the subscriber also needs a `consumer seek`.",
 	consumerinfo.Reactor: "It may send commands again whose events were lost, or that were rejected or dropped. " +
-		"Their " +
-		"new events are new inputs for all consumers.",
+		"Their new events are new inputs for all consumers.",
 	consumerinfo.Outbound: "It may publish records again, and an event that is recorded again gets a new ID.",
-	consumerinfo.Inbound: "It may read records again whose events were lost, or that were rejected. Their new " +
-		"events are " +
-		"new inputs for all consumers. A backup or a copy of the log lacks the later drops.",
+	consumerinfo.Inbound: "It may read records again whose events were lost, or that were rejected. Their new events " +
+		"are new inputs for all consumers. A backup or a copy of the log lacks the later drops.",
 	consumerinfo.Deadline: "It sends the commands of all streams that are due, also if their events or the events " +
-		"that " +
-		"ended the deadline were lost.",
+		"that ended the deadline were lost.",
 }
 
 // describeRepetitions returns the value of MayRepeat for a status.
