@@ -39,8 +39,10 @@ type Checker struct {
 	// fetches of Client. With the default, 0, the Checker polls.
 	MaxWait time.Duration
 
-	// topics caches a *kmsg.MetadataResponseTopic for each name.
-	topics sync.Map
+	// mu guards topics, a cache of metadata by name. It is no sync.Map, because nearly all importers of cqrsflow reach
+	// a Checker through fields and methods, and each would compile the generic types of sync.Map again.
+	mu     sync.Mutex
+	topics map[string]*kmsg.MetadataResponseTopic
 }
 
 // TopicID returns the ID of a topic, in the form that Kafka's tools print.
@@ -58,8 +60,11 @@ func FormatTopicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToSt
 
 // describe returns the metadata of a topic, from the cache if possible.
 func (c *Checker) describe(ctx context.Context, name string) (*kmsg.MetadataResponseTopic, error) {
-	if cached, ok := c.topics.Load(name); ok {
-		return cached.(*kmsg.MetadataResponseTopic), nil
+	c.mu.Lock()
+	cached := c.topics[name]
+	c.mu.Unlock()
+	if cached != nil {
+		return cached, nil
 	}
 
 	req := kmsg.NewPtrMetadataRequest()
@@ -76,8 +81,21 @@ func (c *Checker) describe(ctx context.Context, name string) (*kmsg.MetadataResp
 		return nil, fmt.Errorf("describe the topic %s: %w", name, err)
 	}
 
-	c.topics.Store(name, &resp.Topics[0])
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.topics == nil {
+		c.topics = map[string]*kmsg.MetadataResponseTopic{}
+	}
+
+	c.topics[name] = &resp.Topics[0]
 	return &resp.Topics[0], nil
+}
+
+// forgetTopics empties the cache of metadata.
+func (c *Checker) forgetTopics() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.topics)
 }
 
 // Check returns the status of each record. It waits until no status is Unknown. Meanwhile it calls onStuck about every
@@ -98,7 +116,7 @@ func (c *Checker) Check(
 			return statuses, nil
 		}
 
-		c.topics.Clear() // the leaders may have changed
+		c.forgetTopics() // the leaders may have changed
 		err := backoff.Wait(ctx, minIdlePause, maxIdlePause, attempt)
 		if err == nil && onStuck != nil && time.Now().After(stuckAt) {
 			stuckAt = time.Now().Add(checkAttemptTime)
