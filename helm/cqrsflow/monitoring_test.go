@@ -20,9 +20,11 @@ func metrics(t *testing.T) map[string]bool {
 	t.Helper()
 	out := map[string]bool{}
 	for _, file := range []string{
-		"internal/telemetry/metrics/metrics.go",
-		"internal/telemetry/metrics/consumers.go",
-		"internal/telemetry/metrics/stores.go",
+		"producer/server/metrics.go",
+		"producer/server/stores.go",
+		"consumers/server/collector.go",
+		"consumers/server/metrics.go",
+		"internal/app/metrics.go",
 		"gateway/gateway.go",
 		"internal/app/workers.go",
 		"consumers/connectors/inbound/internal/engine/metrics.go",
