@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/custom"
-	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/tenancy"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
@@ -84,9 +83,6 @@ func CustomModel(spec projection.Spec) readmodel.ReadModel { return custom.FromS
 
 // ListProjection returns the projection that fills a list.
 func ListProjection(list *listing.List) readmodel.Projection { return lists.Projection(list) }
-
-// HistoryProjection returns the built-in projection that stores all events and outcomes as rows.
-func HistoryProjection() readmodel.Projection { return history.Projection() }
 
 // configErrorf is like fmt.Errorf, but the error wraps event.ErrConfig.
 func configErrorf(format string, args ...any) error {

@@ -101,7 +101,7 @@ func Open(ctx context.Context, env *process.Env, cfg Config) (*Groups, error) {
 		}
 
 		// No later step needs a server, so Open is not called again with an open store.
-		if err := g.openProjections(); err != nil {
+		if err := g.openDefinitions(); err != nil {
 			return nil, err
 		}
 	}

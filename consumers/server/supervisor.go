@@ -205,7 +205,7 @@ func (s *supervisor) keepOffsets(ctx context.Context) {
 		}
 
 		gate.keptAt = time.Now()
-		for _, group := range gate.consumer.Groups() {
+		for _, group := range gate.consumer.RetainedGroups() {
 			if err := s.states.KeepOffsets(ctx, group); err != nil && ctx.Err() == nil {
 				s.log.Warn("the offsets of a paused consumer were not renewed; trying again in an hour",
 					"consumer", gate.consumer.Name(), "error", err)

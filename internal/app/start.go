@@ -55,7 +55,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	}
 
 	// 3. The log: its topics and its schemas must fit the program. Then the tables and topics of the features.
-	log, err := a.verifyLog(ctx, env, measured)
+	verified, err := a.verifyLog(ctx, env, measured)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	// 4. The consumer groups. They are opened before the processor starts, because their checkpoints can reveal that
 	// the log has lost records.
 	groups, err := retry(ctx, env, func() (*consumerserver.Groups, error) {
-		return consumerserver.Open(ctx, env, a.consumersConfig(log, features))
+		return consumerserver.Open(ctx, env, a.consumersConfig(verified, features))
 	})
 	if err != nil {
 		return nil, err
@@ -88,8 +88,8 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	if env.Has(config.RoleCommand) {
 		role := producerserver.Config{
 			Logs:     prog.Logs,
-			Topics:   log.topics,
-			TopicIDs: log.topicIDs,
+			Topics:   verified.topics,
+			TopicIDs: verified.topicIDs,
 			Vault:    features.vault,
 		}
 		if err := retryStep(ctx, env, func() error { return startProcessor(ctx, env, role) }); err != nil {
@@ -124,7 +124,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 		App:        a,
 		Senders:    a.newSenders(env, publisher),
 		Consumers:  groups,
-		Effects:    prog.Effects(log.personalStores...),
+		Effects:    prog.Effects(verified.personalStores...),
 		Queries:    queries,
 		Vault:      features.vault,
 		Searcher:   searcher,
@@ -146,11 +146,14 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 		backends = append(backends, program.Backend{Name: config.RoleAPI, Handler: httpAPI})
 	}
 
-	// 9. The front: the gateway or a plain router, and the two ports.
+	// 9. The front: the gateway or a plain router on the public port, and the API for operators on the other port.
 	handler, err := features.front(ctx, services, backends)
 	if err != nil {
 		return nil, err
 	}
+
+	forOperators := consumerserver.HTTPConfig{Admin: groups.Admin, Monitor: groups.Monitor, Aggregates: prog.Open()}
+	consumerserver.MountOnOperationsPort(env.Ops, forOperators, env.Log)
 
 	system := &System{
 		Services:       services,
@@ -167,15 +170,15 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 }
 
 // consumersConfig describes the consumers of the program, with the stores and clients that features provide for them.
-func (a *App) consumersConfig(log verifiedLog, features *features) consumerserver.Config {
+func (a *App) consumersConfig(verified verifiedLog, features *features) consumerserver.Config {
 	prog := a.program
 	return consumerserver.Config{
 		Logs:             prog.Logs,
 		BuiltInLogs:      prog.BuiltIn,
-		NewLogs:          log.newLogs,
-		Topics:           log.topics,
-		TopicIDs:         log.topicIDs,
-		Definitions:      prog.Consumers(a.settings, log.personalStores...),
+		NewLogs:          verified.newLogs,
+		Topics:           verified.topics,
+		TopicIDs:         verified.topicIDs,
+		Definitions:      prog.Consumers(a.settings, verified.personalStores...),
 		Sinks:            features.sinks,
 		Reactors:         prog.Reactors,
 		Names:            prog.ConsumerNames(a.settings),
@@ -206,7 +209,7 @@ func (a *App) newSenders(env *process.Env, publisher producerserver.PublisherFun
 	}
 }
 
-// serve serves the public port and the API for operators, and reports that the process has started.
+// serve serves the public port, and reports that the process has started.
 func (s *System) serve(ports *ports) error {
 	attrs := []any{"roles", strings.Join(s.Settings.Roles.Roles, ",")}
 	if ports.public != nil { // Otherwise the application serves the handler, or no role is public.
@@ -223,12 +226,6 @@ func (s *System) serve(ports *ports) error {
 		}
 	}
 
-	forOperators := consumerserver.HTTPConfig{
-		Admin:      s.Consumers.Admin,
-		Monitor:    s.Consumers.Monitor,
-		Aggregates: s.Program.Open(),
-	}
-	consumerserver.MountOnOperationsPort(s.Ops, forOperators, s.Log)
 	s.Ops.Started()
 	s.Log.Info("started", attrs...)
 	return nil

@@ -20,15 +20,16 @@ import (
 type Consumer interface {
 	Name() string
 	Kind() consumerinfo.Kind
-	// Groups returns the consumer groups whose offsets must be kept during a pause, and deleted with the consumer.
-	Groups() []consumerstate.Group
+	// RetainedGroups returns the consumer groups whose offsets must be kept during a pause, and deleted with the
+	// consumer.
+	RetainedGroups() []consumerstate.Group
 	// Status measures the progress. Admin completes the name, the kind, the state, the pause and the total lag, and the
 	// problem unless it is set.
 	Status(context.Context, *Measurement) (operator.ConsumerStatus, error)
 	// Seek moves the consumer's position, or only plans that.
 	Seek(context.Context, seek.Request) (operator.SeekPlan, error)
-	// Forget deletes the state of a consumer that was removed from the program, except for its Groups. No process runs
-	// the consumer.
+	// Forget deletes the state of a consumer that was removed from the program, except for its RetainedGroups. No
+	// process runs the consumer.
 	Forget(context.Context) error
 }
 

@@ -24,8 +24,8 @@ func (d Deadline) Name() string { return d.Scheduler.Deadline.Name() }
 // Kind implements Consumer.
 func (Deadline) Kind() consumerinfo.Kind { return consumerinfo.Deadline }
 
-// Groups implements Consumer.
-func (Deadline) Groups() []consumerstate.Group { return nil }
+// RetainedGroups implements Consumer.
+func (Deadline) RetainedGroups() []consumerstate.Group { return nil }
 
 // Status implements Consumer.
 func (d Deadline) Status(_ context.Context, m *Measurement) (operator.ConsumerStatus, error) {

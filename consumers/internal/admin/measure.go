@@ -120,7 +120,7 @@ func (m *Measurement) readGroups(ctx context.Context) (err error) {
 	withOffsets := slices.Clone(m.Groups)
 	for _, consumer := range m.Consumers {
 		if consumer.Kind() == consumerinfo.Reactor || consumer.Kind() == consumerinfo.Outbound {
-			withOffsets = append(withOffsets, consumer.Groups()[0].ID)
+			withOffsets = append(withOffsets, consumer.RetainedGroups()[0].ID)
 		}
 	}
 

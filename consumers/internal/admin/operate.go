@@ -223,7 +223,7 @@ func (a *Admin) Forget(ctx context.Context, request operator.ForgetRequest) (ope
 	}
 
 	// The groups come first, because the consumer is not found any more after Forget.
-	for _, group := range consumer.Groups() {
+	for _, group := range consumer.RetainedGroups() {
 		response, err := a.Kafka.DeleteGroups(ctx, group.ID)
 		if err := errors.Join(err, response.Error()); groupUnavailable(err) {
 			a.Log.Warn("cannot delete a consumer group; Kafka deletes it after a while",

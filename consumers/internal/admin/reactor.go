@@ -49,8 +49,8 @@ func (t *Transactional) Kind() consumerinfo.Kind {
 	return consumerinfo.Reactor
 }
 
-// Groups implements Consumer.
-func (t *Transactional) Groups() []consumerstate.Group {
+// RetainedGroups implements Consumer.
+func (t *Transactional) RetainedGroups() []consumerstate.Group {
 	return []consumerstate.Group{{ID: t.reactor.Group(), IsJoined: true}}
 }
 

@@ -65,7 +65,7 @@ func readsEvents(status operator.ConsumerStatus, log string) bool {
 // nextEventOffset returns the offset at which a consumer continues in a partition of events, or 0 if it has none.
 func (m *Measurement) nextEventOffset(consumer Consumer, log string, partition int32) int64 {
 	if consumer.Kind() == consumerinfo.Reactor || consumer.Kind() == consumerinfo.Outbound {
-		committed, _ := m.offsets[consumer.Groups()[0].ID].Fetched.Lookup(m.topicsOf(log).Events, partition)
+		committed, _ := m.offsets[consumer.RetainedGroups()[0].ID].Fetched.Lookup(m.topicsOf(log).Events, partition)
 		return max(0, committed.At)
 	}
 

@@ -54,8 +54,8 @@ func (s *Versioned) Name() string { return s.Runner.Name }
 // Kind implements Consumer.
 func (s *Versioned) Kind() consumerinfo.Kind { return s.kind }
 
-// Groups implements Consumer. The offsets of a read model need not be kept, because nothing reads them.
-func (s *Versioned) Groups() (groups []consumerstate.Group) {
+// RetainedGroups implements Consumer. The offsets of a read model need not be kept, because nothing reads them.
+func (s *Versioned) RetainedGroups() (groups []consumerstate.Group) {
 	versions := s.removedVersions
 	if !s.kind.IsReadModel() {
 		versions = []int{consumerinfo.EffectVersion}

@@ -89,7 +89,7 @@ func (x *txLoader) close() {
 	x.part = nil
 }
 
-// decideTransaction decides a command that can change several streams, and adds its events to s.scratch.decision.
+// decideTransaction decides a command that can change several streams, and adds its events to h.scratch.decision.
 func (h *commandHandler) decideTransaction(part *partition, att *attempt) (err error) {
 	loader := &txLoader{part: part, tenant: att.cmd.Tenant}
 	defer func() {

@@ -85,10 +85,10 @@ const (
 // bodySize is the buffer size that is reserved for an event's body. A larger body gets a separate allocation.
 const bodySize = 256
 
-// run calls the application's handlers, and leaves the decision in s.scratch.decision. It returns a rejection if the
+// decide calls the application's handlers, and leaves the decision in h.scratch.decision. It returns a rejection if the
 // handlers reject the command, panic or fail. Any other error means that the store has failed.
-func (h *commandHandler) run(part *partition, att *attempt) error {
-	err := usercode.Catch(func() error { return h.runUnprotected(part, att) })
+func (h *commandHandler) decide(part *partition, att *attempt) error {
+	err := usercode.Catch(func() error { return h.decideUnprotected(part, att) })
 	if h.reportIfPanic(part, att.cmd, att.trial, err) {
 		return event.Reject(wire.CodeInternal, "the command could not be decided")
 	}
@@ -106,7 +106,7 @@ func (h *commandHandler) reportIfPanic(part *partition, cmd *wire.Command, varia
 	return isPanic
 }
 
-func (h *commandHandler) runUnprotected(part *partition, att *attempt) (err error) {
+func (h *commandHandler) decideUnprotected(part *partition, att *attempt) (err error) {
 	result := &h.scratch.decision
 	result.reset()
 	if att.transaction {

@@ -130,7 +130,7 @@ func (h *commandHandler) handle(part *partition, rec *kgo.Record, now time.Time)
 	h.warnOfSkew(rec, now)
 	outcome.RecordedTime = part.recordedTime(now, rec.Timestamp, cmd.After)
 	outcome.Received = delayedSince(h.clock, rec, outcome.RecordedTime)
-	if err := h.decide(part, rec, cmd, contentType, parseErr, now, outcome); err != nil {
+	if err := h.process(part, rec, cmd, contentType, parseErr, now, outcome); err != nil {
 		return *outcome, err
 	}
 
@@ -172,9 +172,9 @@ func (h *commandHandler) handle(part *partition, rec *kgo.Record, now time.Time)
 	return *outcome, nil
 }
 
-// decide takes a command through the seven steps below, and sets its outcome. parseErr is the error from parsing the
+// process takes a command through the seven steps below, and sets its outcome. parseErr is the error from parsing the
 // record, if any. A returned error means that the store has failed.
-func (h *commandHandler) decide(
+func (h *commandHandler) process(
 	part *partition,
 	rec *kgo.Record,
 	cmd *wire.Command,

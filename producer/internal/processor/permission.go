@@ -277,7 +277,7 @@ func setOwnRepetition(outcome *wire.Outcome, previous *store.Accepted) {
 }
 
 // isPermitted reports whether the command's sender is verified and allowed to send it. If not, it stores the denial in
-// s.scratch.denial.
+// h.scratch.denial.
 func (h *commandHandler) isPermitted(
 	part *partition,
 	rec *kgo.Record,

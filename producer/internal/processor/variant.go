@@ -19,15 +19,15 @@ const (
 	variantFailed   = "failed"   // the variant panicked, timed out, or returned an error other than a rejection
 )
 
-// decideWithVariant calls commandHandler.run with the variant that the command's header names. The header is used only
-// if the command is signed, or if no keys are configured. Otherwise, or if the variant fails, the default variant
+// decideWithVariant calls commandHandler.decide with the variant that the command's header names. The header is used
+// only if the command is signed, or if no keys are configured. Otherwise, or if the variant fails, the default variant
 // decides, so an experiment never makes a command fail. The method sets att.recordedVariant, which stays empty if the
 // header was not used.
 func (h *commandHandler) decideWithVariant(part *partition, att *attempt) (err error) {
 	defaultVariant, _ := att.target.typ.Variant("")
 	att.variant = defaultVariant
 	if att.cmd.Variant == "" {
-		return h.run(part, att)
+		return h.decide(part, att)
 	}
 
 	selected, result := h.selectVariant(att.target.typ, att.cmd)
@@ -38,7 +38,7 @@ func (h *commandHandler) decideWithVariant(part *partition, att *attempt) (err e
 	if selected.Name != defaultVariant.Name {
 		att.variant = selected
 		att.trial = selected.Name
-		err = h.run(part, att)
+		err = h.decide(part, att)
 		rejection, rejected := errors.AsType[*event.Rejection](err)
 		if rejected && slices.Contains(trialFailures, rejection.Code) {
 			att.variant = defaultVariant
@@ -49,7 +49,7 @@ func (h *commandHandler) decideWithVariant(part *partition, att *attempt) (err e
 	}
 
 	if att.trial == "" {
-		err = h.run(part, att)
+		err = h.decide(part, att)
 	}
 	if h.reportVariant != nil {
 		h.reportVariant(part, result)

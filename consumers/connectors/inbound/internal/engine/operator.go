@@ -22,8 +22,8 @@ const extentTimeout = 2 * time.Second
 // Kind implements admin.Consumer.
 func (e *Engine) Kind() consumerinfo.Kind { return consumerinfo.Inbound }
 
-// Groups implements admin.Consumer.
-func (e *Engine) Groups() []consumerstate.Group {
+// RetainedGroups implements admin.Consumer.
+func (e *Engine) RetainedGroups() []consumerstate.Group {
 	return []consumerstate.Group{{ID: groupName(e.cfg.Prefix, e.cfg.Name)}, {ID: e.markerName()}}
 }
 

@@ -3,14 +3,11 @@ package server
 import (
 	"context"
 	"slices"
-	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
-	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
@@ -43,9 +40,9 @@ func (g *Groups) openStore(ctx context.Context) error {
 	return nil
 }
 
-// openProjections creates the projections, search indexes and subscribers. They run only in the "project" role. The
+// openDefinitions creates the projections, search indexes and subscribers. They run only in the "project" role. The
 // "api" role creates them for operators.
-func (g *Groups) openProjections() error {
+func (g *Groups) openDefinitions() error {
 	shared := runner.Config{
 		Prefix:         g.Prefix,
 		Client:         g.env.Kafka,
@@ -61,14 +58,14 @@ func (g *Groups) openProjections() error {
 		Tracer:        g.env.Tracer,
 	}
 	for _, definition := range g.enabled() {
-		consumer, err := g.openProjection(definition, shared)
+		consumer, err := g.openDefinition(definition, shared)
 		if err != nil {
 			return err
 		}
 
 		g.Consumers = append(g.Consumers, consumer)
 		if consumer.Driver != nil {
-			g.toStart = append(g.toStart, runningProjection(consumer))
+			g.toStart = append(g.toStart, runningOf(consumer))
 		}
 	}
 
@@ -76,10 +73,10 @@ func (g *Groups) openProjections() error {
 	return nil
 }
 
-// openProjection connects a consumer to the store, and creates its driver if the process has the "project" role. The
+// openDefinition connects a consumer to the store, and creates its driver if the process has the "project" role. The
 // parameter shared contains the configuration that all runners have in common. A runner is the loop that reads the log
 // for one version of a consumer.
-func (g *Groups) openProjection(definition Definition, shared runner.Config) (*Versioned, error) {
+func (g *Groups) openDefinition(definition Definition, shared runner.Config) (*Versioned, error) {
 	model := definition.Model
 	versions, err := g.Store.Versions(model)
 	if err != nil {
@@ -114,8 +111,8 @@ func (g *Groups) openProjection(definition Definition, shared runner.Config) (*V
 	return consumer, err
 }
 
-// runningProjection describes how a consumer of the role "project" runs, and when the process is ready without it.
-func runningProjection(consumer *Versioned) Running {
+// runningOf describes how a consumer of the role "project" runs, and when the process is ready without it.
+func runningOf(consumer *Versioned) Running {
 	driver := consumer.Driver
 	running := Running{
 		Consumer: consumer,
@@ -156,21 +153,4 @@ func (g *Groups) maintainReadModels() {
 	g.env.Group.Go(lifecycle.Intake, "expiry of outcomes", g.expireOutcomes)
 	g.env.Group.Task(lifecycle.Intake, "removed read models", g.WithdrawRemoved)
 	g.env.Group.Go(lifecycle.Intake, "drops of read models", g.KeepDrops)
-}
-
-// expiryInterval is the pause between two searches for expired outcomes.
-const expiryInterval = 10 * time.Minute
-
-// expireOutcomes applies the setting history.rejection_retention until ctx ends.
-func (g *Groups) expireOutcomes(ctx context.Context) error {
-	for {
-		err := history.DeleteExpired(ctx, g.Store, g.env.Settings.History.RejectionRetention)
-		if err != nil && ctx.Err() == nil {
-			g.env.Log.Warn("expired outcomes cannot be deleted now", "error", err, "retry_in", expiryInterval)
-		}
-
-		if backoff.Sleep(ctx, expiryInterval) != nil {
-			return nil
-		}
-	}
 }
