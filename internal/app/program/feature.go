@@ -74,16 +74,16 @@ type Feature struct {
 
 	// Override changes the clock or the settings before anything has used them. It is for tests.
 	Override func(*process.Host) error
-	// Preflight returns the mistakes in the feature's files and settings that Open would report. It needs no server, so
-	// `dev --reset` deletes nothing before such a mistake is reported.
-	Preflight func(*Program, *config.Settings) error
 	// Servers opens the ports of the servers that the feature provides, and returns the function that starts them. That
 	// function may be nil.
 	Servers func(*Program, *process.Host) (StartServers, error)
+	// Preflight returns the mistakes in the feature's files and settings that Open would report. It is called before
+	// the servers start, so `dev --reset` deletes nothing before such a mistake is reported.
+	Preflight func(*Program, *config.Settings) error
 	// Tracer starts the export of telemetry, and returns the tracer or nil. The application's own tracer has priority.
 	Tracer func(ctx context.Context, host *process.Host, metrics prometheus.Gatherer) trace.Tracer
-	// Open reads the feature's files and creates its clients, before any role starts. It is called once,
-	// and must not fail because a server is unavailable.
+	// Open reads the feature's files and creates its clients, before any role starts. It is called once, and must not
+	// fail because a server is unavailable.
 	Open func(context.Context, *Program, *process.Env) (Extension, error)
 
 	// Offline starts the embedded Kafka of a process that is not running, for subcommands such as `cqrsflow recover`,
