@@ -52,8 +52,6 @@ var ErrSkip = usercode.ErrSkip
 //
 // Continue is a mistake, and has the effect of [DeadLetter], in any other consumer, combined with another error, and
 // after another handler of the subscriber has succeeded for the same event.
-//
-//nolint:staticcheck // it is no failure, like fs.SkipDir
 var Continue = usercode.ErrContinue
 
 // The errors that the results of Later and DeadLetter wrap. Use them with errors.Is to test a handler.
