@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -100,7 +101,10 @@ func enforcesPolicies(d *running) {
 	}
 
 	d.client(0, "publish", "order/o-2", "place", body("ada"))
-	if log := d.stderr.String(); !strings.Contains(log, `"msg":"denied"`) ||
+
+	// The log must not contain the price. A time such as 13:08:11.771 has the same digits.
+	log := regexp.MustCompile(`\d\d:\d\d:\d\d\.\d+`).ReplaceAllString(d.stderr.String(), "")
+	if !strings.Contains(log, `"msg":"denied"`) ||
 		!strings.Contains(log, `"policy":"default-deny"`) || strings.Contains(log, "11.77") {
 		t.Errorf("the audit: %s", log)
 	}
