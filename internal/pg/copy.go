@@ -127,7 +127,7 @@ func appendValue(data []byte, value any) []byte {
 
 		return append(data, 0)
 	default:
-		panic(fmt.Sprintf("pgcopy: cannot encode a %T", value))
+		panic(fmt.Sprintf("pg: COPY cannot encode a %T", value))
 	}
 }
 
