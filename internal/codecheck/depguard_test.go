@@ -33,10 +33,13 @@ func TestImportRulesMatchTheTree(t *testing.T) {
 
 	for name, rule := range readImportRules(t) {
 		for _, glob := range rule.Files {
-			if glob = strings.TrimPrefix(glob, "!"); glob != "$test" {
-				matches := slices.ContainsFunc(files, compileGlob(glob).MatchString)
-				assert.True(t, matches, "rule %s: %s matches no file", name, glob)
+			glob = strings.TrimPrefix(glob, "!")
+			if glob == "$test" {
+				continue
 			}
+
+			matches := slices.ContainsFunc(files, compileGlob(glob).MatchString)
+			assert.True(t, matches, "rule %s: %s matches no file", name, glob)
 		}
 
 		for _, pattern := range rule.ownPackages() {
