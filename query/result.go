@@ -7,8 +7,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 )
 
-// Errors of typed reads. A read can also return [event.ErrNotFound], [event.ErrUnavailable], or [event.ErrInvalid] for
-// an invalid option.
+// Errors of typed reads. A read can also return [event.ErrNotFound], [event.ErrUnavailable] if a retry can succeed,
+// [event.ErrConfig] if a server denies the application access, or [event.ErrInvalid] for an invalid option and for a
+// query that exceeds a size limit of the server.
 var (
 	// ErrDenied means that no policy permits the principal to run the query. A principal who may read only some
 	// streams, such as their own, gets event.ErrNotFound for the others.
@@ -18,6 +19,10 @@ var (
 	// If the stream has dead letters in the history, the error lasts until an operator has handled them. A read also
 	// waits like this while its read model is first filled, as after a loss of PostgreSQL.
 	ErrBehind = readoptions.ErrBehind
+	// ErrTimeout means that the query itself was too slow. It has exceeded a time limit of PostgreSQL, such as
+	// statement_timeout, or the limit of 15 seconds for any read. Unless the server was overloaded, the same query
+	// will time out again.
+	ErrTimeout = readoptions.ErrTimeout
 	// ErrNotYet means that the stream exists, but not at the requested version or time.
 	ErrNotYet = readoptions.ErrNotYet
 )

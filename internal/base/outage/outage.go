@@ -41,6 +41,9 @@ func Is(err error) bool {
 	if slices.ContainsFunc(outages, func(outage error) bool { return errors.Is(err, outage) }) {
 		return true
 	}
+	if failure, ok := errors.AsType[*readoptions.Failure](err); ok {
+		return !errors.Is(failure.Category, event.ErrInvalid)
+	}
 	if has[*net.OpError](err) || has[*net.DNSError](err) || has[*pgconn.ConnectError](err) || kerr.IsRetriable(err) {
 		return true
 	}

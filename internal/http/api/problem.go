@@ -73,6 +73,9 @@ const (
 	CodeUnavailable      = "unavailable"
 	CodeUnknownOutcome   = "outcome_unknown"
 	CodeBehind           = "projection_behind"
+	CodeQueryTimeout     = "query_timeout"
+	CodeQueryTooLarge    = "query_too_large"
+	CodeMisconfigured    = "misconfigured"
 	CodeUndecodable      = "undecodable_event"
 	CodeIncomplete       = "history_incomplete"
 	CodeInternal         = "internal"
@@ -212,6 +215,12 @@ var ProblemKinds = []ProblemKind{
 	},
 	{CodeReused, 422, "Command ID reused", "The idempotency key has already been used for another command."},
 	{
+		CodeQueryTooLarge,
+		422,
+		"Query too large",
+		"The query exceeds a size limit of the database or the search server. Select less, such as a shorter period.",
+	},
+	{
 		CodeRateLimited,
 		429,
 		"Too many requests",
@@ -219,6 +228,13 @@ var ProblemKinds = []ProblemKind{
 			"time to wait, and the header RateLimit contains the number of remaining requests.",
 	},
 	{CodeInternal, 500, "Internal error", "The server failed. Quote the traceId when you report it."},
+	{
+		CodeMisconfigured,
+		500,
+		"Misconfigured",
+		"The database or the search server denies the application access, or its certificate is not trusted. A " +
+			"retry fails until an operator has corrected that.",
+	},
 	{
 		CodeOutsideBoundary,
 		500,
@@ -233,13 +249,20 @@ var ProblemKinds = []ProblemKind{
 		CodeUnavailable,
 		503,
 		"Unavailable",
-		"A required server is unavailable. If the request was a command, it was not published. Send it again.",
+		"A required server or index cannot be used at present. If the request was a command, it was not published. " +
+			"Send it again.",
 	},
 	{
 		CodeBehind,
 		503,
 		"Projection behind",
 		"The read model did not reach the positions in Cqrs-After in time. Try again.",
+	},
+	{
+		CodeQueryTimeout,
+		504,
+		"Query timeout",
+		"The query has exceeded a time limit. Unless the server was overloaded, it will do so again, so select less.",
 	},
 	{CodeTimeout, 504, "Gateway timeout", "A server behind the gateway did not respond in time."},
 	{
@@ -296,7 +319,8 @@ func ProblemOf(err error) *Problem {
 	var denied *reads.DeniedError
 	var argument *reads.ArgumentError
 	var search *reads.SearchError
-	err = wire.OneCategory(err)
+	var failure *readoptions.Failure
+	err = wire.OneCategory(readstore.Explain(err))
 	switch {
 	case errors.As(err, &problem):
 		return problem
@@ -334,6 +358,8 @@ func ProblemOf(err error) *Problem {
 	case errors.Is(err, event.ErrCorrupt):
 		return NewProblem(CodeIncomplete,
 			"Events of the stream are missing from the history; an operator must look into it.")
+	case errors.As(err, &failure):
+		return problemOfFailure(failure)
 	case errors.As(err, &indexErr):
 		return NewProblem(CodeUnavailable, indexErr.Error()).WithHeader("Retry-After", "1")
 	case IsUnavailable(err):
@@ -342,6 +368,20 @@ func ProblemOf(err error) *Problem {
 	}
 
 	return NewProblem(CodeInternal, "Something went wrong in the server.")
+}
+
+// problemOfFailure returns the problem for a failure of a server. Only a problem that a retry can solve has Retry-After.
+func problemOfFailure(failure *readoptions.Failure) *Problem {
+	switch {
+	case errors.Is(failure.Category, readoptions.ErrTimeout):
+		return NewProblem(CodeQueryTimeout, failure.Detail)
+	case errors.Is(failure.Category, event.ErrInvalid):
+		return NewProblem(CodeQueryTooLarge, failure.Detail+" Select less.")
+	case errors.Is(failure.Category, event.ErrConfig):
+		return NewProblem(CodeMisconfigured, failure.Detail+" An operator must correct the configuration.")
+	default:
+		return NewProblem(CodeUnavailable, failure.Detail).WithHeader("Retry-After", "1")
+	}
 }
 
 // IsUnavailable reports whether err is caused by an unavailable server, a timeout or a cancellation.

@@ -198,7 +198,7 @@ var (
 
 // addOperation adds an operation. problems are the codes that it can return in addition to the codes of all operations.
 func (d *Builder) addOperation(op *huma.Operation, problems ...string) {
-	commonProblems := []string{api.CodeMalformed, api.CodeInternal, api.CodeUnavailable}
+	commonProblems := []string{api.CodeMalformed, api.CodeInternal, api.CodeMisconfigured, api.CodeUnavailable}
 	if op.Security == nil { // nil means that a token is needed; an open operation has an empty list
 		commonProblems = append(commonProblems, api.CodeUnauthenticated, api.CodeDenied)
 		if d.cfg.HasTenants {
@@ -347,7 +347,7 @@ func (d *Builder) addQuery(
 			"is the data of each server-sent event."
 	}
 
-	d.addOperation(op, append(problems, api.CodeBehind)...)
+	d.addOperation(op, append(problems, api.CodeBehind, api.CodeQueryTimeout, api.CodeQueryTooLarge)...)
 	if route.Public {
 		markPublic(op)
 	}

@@ -41,6 +41,10 @@ func StoreError(ctx context.Context, action string, err error) error {
 		return nil
 	}
 
+	if isExplained(err) { // The handler of a custom query has read something else.
+		return fmt.Errorf("%s: %w", action, err)
+	}
+
 	if cause := ctx.Err(); cause != nil {
 		return fmt.Errorf("%s: %w", action, cause)
 	}

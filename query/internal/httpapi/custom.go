@@ -5,6 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
@@ -35,7 +36,8 @@ func (h *Handler) RunCustomQuery(call *api.Call, custom service.CustomQuery) err
 func customQueryError(err error) error {
 	// api.ProblemOf has more specific problems for these errors.
 	_, isFromService := errors.AsType[*reads.ArgumentError](err)
-	if isFromService || errors.Is(err, event.ErrNoTenant) {
+	_, isFromServer := errors.AsType[*readoptions.Failure](err)
+	if isFromService || isFromServer || errors.Is(err, event.ErrNoTenant) {
 		return err
 	}
 	if errors.Is(err, event.ErrMalformed) || errors.Is(err, event.ErrInvalid) {

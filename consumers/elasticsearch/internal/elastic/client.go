@@ -1,6 +1,7 @@
 package elastic
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -194,7 +195,8 @@ var errTimeout = errors.New("it does not respond")
 func (c *Client) unreachable(ctx context.Context, err error) error {
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, errTimeout):
-		err = fmt.Errorf("%w within %v", errTimeout, c.cfg.Timeout)
+		return fmt.Errorf("%w: Elasticsearch at %s: %w within %v",
+			event.ErrUnavailable, c.server, errTimeout, c.cfg.Timeout)
 	case errors.Is(cause, context.DeadlineExceeded):
 		return fmt.Errorf("request to Elasticsearch at %s, which does not respond in time: %w", c.server, cause)
 	case cause != nil:
@@ -246,6 +248,12 @@ func (c *Client) responseError(status int, response []byte) error {
 		}
 	}
 
+	// This error is nested in another one, and OpenSearch gives it the status 503, although a retry cannot succeed.
+	if bytes.Contains(body.Error, []byte(`"`+tooManyBuckets+`"`)) {
+		responseErr.Type = tooManyBuckets
+		return responseErr
+	}
+
 	if responseErr.Type == "" {
 		responseErr.Reason = strings.ToValidUTF8(string(response[:min(len(response), maxQuotedBytes)]), "")
 	}
@@ -253,10 +261,14 @@ func (c *Client) responseError(status int, response []byte) error {
 	switch {
 	case isIndexState(responseErr.Type):
 		return fmt.Errorf("%w: Elasticsearch at %s: %w", event.ErrUnavailable, c.server, responseErr)
-	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return fmt.Errorf(
-			"%w: Elasticsearch at %s rejected the credentials; check the setting elasticsearch.api_key: %w",
+	case status == http.StatusForbidden:
+		return fmt.Errorf("%w: the user of Elasticsearch at %s lacks a privilege; `doctor` shows the role it needs: %w",
 			event.ErrUnavailable, c.server, responseErr)
+	case status == http.StatusUnauthorized:
+		return fmt.Errorf(
+			"%w: Elasticsearch at %s rejected the credentials; check the setting elasticsearch.api_key, or the "+
+				"user and the password in %s: %w",
+			event.ErrUnavailable, c.server, Setting, responseErr)
 	case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError:
 		return fmt.Errorf("%w: Elasticsearch at %s: %w", event.ErrUnavailable, c.server, responseErr)
 	}

@@ -26,11 +26,11 @@ const usablePollInterval = 250 * time.Millisecond
 
 // The reasons why an index cannot be searched.
 const (
+	errNotCreated   = readstore.IndexError("The search index has not been created yet.")
 	errFilling      = readstore.IndexError("The search index is being filled.")
 	errFailing      = readstore.IndexError("The search index is out of date, because it does not accept changes.")
 	errOtherRelease = readstore.IndexError("Another release has built the search index.")
 	errBehind       = readstore.IndexError("The search index is behind.")
-	errUnreachable  = readstore.IndexError("The search index is closed, or cannot be reached.")
 )
 
 // checkUsable returns the reason why searches must not use an index. A custom index may lag like any read model.
@@ -42,10 +42,12 @@ func (x Index) checkUsable(current status) error {
 		return lag > maxLag || isStalled || current.now.Sub(list.UpdatedAt) > maxDelay
 	}
 	switch {
-	case !current.isFilled:
-		return errFilling
 	case current.isFailing():
 		return errFailing
+	case !current.isFilled && current.identity == "":
+		return errNotCreated
+	case !current.isFilled:
+		return errFilling
 	case x.Custom != nil:
 		return nil
 	case current.own.schemaVersion != current.lists[x.List.Name()].schemaVersion+elastic.Definition:
@@ -76,7 +78,7 @@ type indexState struct {
 func (a *activeIndex) find(ctx context.Context) (indexState, error) {
 	current, err := a.index.readStatus(ctx, a.db, activeVersion)
 	if pg.IsMissing(pg.SQLState(err)) {
-		return indexState{}, errFilling
+		return indexState{}, errNotCreated
 	}
 	if err != nil {
 		return indexState{}, err
@@ -100,11 +102,7 @@ func (a *activeIndex) refresh(ctx context.Context) error {
 			return active, err
 		}
 
-		if err := a.index.Client.Refresh(ctx, active.name); err != nil {
-			return active, fmt.Errorf("%w: %w", errUnreachable, err)
-		}
-
-		return active, nil
+		return active, explainOutage(a.index.Client.Refresh(ctx, active.name))
 	})
 }
 
@@ -124,7 +122,7 @@ func (a *activeIndex) refreshAfterSwitch(ctx context.Context, active indexState)
 func (x Index) Refresh(ctx context.Context, db pg.DB) error {
 	active := activeIndex{db: db, index: x}
 	if err := active.refresh(ctx); err != nil || x.Custom == nil {
-		return err
+		return x.explainUnusable(ctx, err)
 	}
 
 	aliases, err := x.Client.Aliases(ctx, x.Name()+"-")

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -39,17 +40,19 @@ func (q *Queried) Wait(ctx context.Context, after []event.Position) ([]event.Pos
 
 	applied, err := q.tracker.Wait(ctx, after)
 	if err != nil || readstore.Covers(q.refresher.visiblePositions(active.name), q.model, after) {
-		return applied, err
+		return applied, q.index.explainUnusable(ctx, err)
 	}
 
-	return applied, q.refresh(ctx)
+	return applied, q.index.explainUnusable(ctx, q.refresh(ctx))
 }
 
-// awaitFilled is like find, but waits while the index is being filled.
+// awaitFilled is like find, but waits while the index is being created or filled.
 func (q *Queried) awaitFilled(ctx context.Context) (indexState, error) {
 	for {
 		active, err := q.find(ctx)
-		if !errors.Is(err, errFilling) || backoff.Sleep(ctx, usablePollInterval) != nil {
+		err = q.index.explainUnusable(ctx, err)
+		isIncomplete := errors.Is(err, errNotCreated) || errors.Is(err, errFilling)
+		if !isIncomplete || backoff.Sleep(ctx, usablePollInterval) != nil {
 			return active, err
 		}
 	}
@@ -59,7 +62,7 @@ func (q *Queried) awaitFilled(ctx context.Context) (indexState, error) {
 func (q *Queried) Bind(ctx context.Context, tenant string) (context.Context, error) {
 	active, err := q.find(ctx)
 	if err != nil {
-		return nil, err
+		return nil, q.index.explainUnusable(ctx, err)
 	}
 
 	if err := q.refreshAfterSwitch(ctx, active); err != nil {
@@ -92,14 +95,11 @@ func Search(ctx context.Context, body []byte) (response json.RawMessage, err err
 
 	const anyReplica = ""
 	err = bound.index.Client.Search(ctx, bound.active.name, anyReplica, body, &response)
-	switch {
-	case errors.Is(err, event.ErrUnavailable):
-		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
-	case err != nil && !bound.active.isOfThisRelease:
+	err = elastic.Explain(err)
+	isRejected := elastic.IsStatus(err, http.StatusBadRequest) && !errors.As(err, new(*readoptions.Failure))
+	if isRejected && !bound.active.isOfThisRelease {
 		return nil, fmt.Errorf("%w: %w", errOtherRelease, err)
-	case elastic.IsStatus(err, http.StatusNotFound):
-		return nil, fmt.Errorf("%w: %w", errFilling, err)
-	default:
-		return response, err
 	}
+
+	return response, err
 }

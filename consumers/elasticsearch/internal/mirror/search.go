@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -142,11 +143,12 @@ func (s *States) search(ctx context.Context, filter readstore.StateFilter) (read
 	defer cancel()
 	response, err := s.sendSearch(searchCtx, filter, body)
 	canFallBack := filter.Cursor == "" && ctx.Err() == nil
-	if canFallBack && (errors.Is(err, event.ErrUnavailable) || searchCtx.Err() != nil) {
+	hasServerFailed := errors.Is(err, event.ErrUnavailable) || errors.As(err, new(*readoptions.Failure))
+	if canFallBack && (hasServerFailed || searchCtx.Err() != nil) {
 		return readstore.Found{}, errNotIndexed
 	}
 	if err != nil {
-		return readstore.Found{}, fmt.Errorf("search %s: %w", s.list.Type.Plural, err)
+		return readstore.Found{}, fmt.Errorf("search %s: %w", s.list.Type.Plural, s.index.explainUnusable(ctx, err))
 	}
 
 	result := readstore.Found{
@@ -200,17 +202,14 @@ func (s *States) sendSearch(
 	err = s.index.Client.Search(ctx, active.name, preference, body, &response)
 	switch {
 	case errors.Is(err, event.ErrUnavailable):
-		return response, err
-	case elastic.IsStatus(err, http.StatusNotFound):
-		return response, fmt.Errorf("%w: the search index is being built: %w", event.ErrUnavailable, err)
+		return response, elastic.Explain(err)
 	case elastic.IsStatus(err, http.StatusBadRequest) && filter.Cursor != "":
 		return response, fmt.Errorf("%w: %w", readstore.ErrBadCursor, err)
 	case err == nil && (response.TimedOut || response.Shards.Failed > 0):
-		return response, fmt.Errorf("%w: %d shards of the index do not respond",
-			event.ErrUnavailable, response.Shards.Failed)
+		err = fmt.Errorf("%w: %d shards of the index do not respond", event.ErrUnavailable, response.Shards.Failed)
 	}
 
-	return response, err
+	return response, elastic.Explain(err)
 }
 
 // searchRequest returns the body of the search request for a filter. previousKey is the sort key of the previous hit,

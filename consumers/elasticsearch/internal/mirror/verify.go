@@ -3,6 +3,7 @@ package mirror
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -28,6 +29,10 @@ func (x Index) Verify(ctx context.Context, db pg.DB, progress func(done, total i
 	case err != nil && !isMissing:
 		return result, err
 	case isMissing || !current.isFilled || current.own.building != 0:
+		if err := x.explainUnusable(ctx, errFilling); !errors.Is(err, errFilling) {
+			return result, err
+		}
+
 		result.Skipped = "it is being filled or rebuilt"
 	case current.own.schemaVersion != x.SchemaVersion():
 		result.Skipped = "another release has built it"
