@@ -54,13 +54,18 @@ type Config struct {
 	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md for the format. Only processes with
 	// the role "command" need them. Optional.
 	ServiceKeys string `key:"principal.service_keys"`
+	// TrustedTopics names the services to which the unsigned records of commands topics belong, such as
+	// "order;service=billing;roles=clerk". Kafka's ACLs must then decide who may write to these topics. See
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/trusted-topics.md. Only processes with the role
+	// "command" need it. By default, no topic is trusted.
+	TrustedTopics string `key:"principal.trusted_topics"`
 	// PolicyMode is "enforce" (the default) or "off", which permits every authenticated caller to do everything.
 	PolicyMode string `key:"policy.mode"`
 	// PolicyDir is a folder of Cedar policies that replace all other policies. They are reloaded when they change.
 	PolicyDir string `key:"policy.dir"`
 	// AnonymousRoles are the roles of anonymous callers. A caller is anonymous if Authenticate returns the zero
 	// principal, or if Authenticate is nil and the request has no token. Unsigned commands in Kafka also have these
-	// roles.
+	// roles, unless their topic is in TrustedTopics.
 	AnonymousRoles []string `key:"policy.anonymous_roles"`
 
 	// Logger receives the log messages. The default is slog.Default().

@@ -64,7 +64,7 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	settings.Kafka = config.Kafka{} // Ignore environment variables that are meant for an external Kafka cluster.
 	options := app.Options{
 		Standalone: true,
-		Embedding:  &process.Embedding{Reset: c.Reset, ResetAggregates: c.ResetAggregate},
+		Embedding:  &process.Embedding{Reset: c.Reset, ResetAggregates: c.ResetAggregate, TrustsLoopback: true},
 		Started:    session.onStarted,
 		Logger:     displayLogger(settings, session.display, env),
 	}

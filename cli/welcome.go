@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
 // printWelcome prints the first screen of `cqrsflow dev`, with all addresses and a first command to try.
@@ -37,11 +38,25 @@ func (d *devSession) printWelcome(system *app.System, notes []string) {
   HTTP API    %[4]s   docs: %[4]s/docs
   Operations  %s   /readyz /metrics
   Kafka       %s          topics %s.%s.events, …
+              %s
   Data        %s
 
 %s%sCtrl-C stops; the data stays for the next start (--reset deletes it).
 `, d.Name(), time.Since(d.startTime).Seconds(), console, devFile.Server, devFile.Ops, devFile.Kafka, devFile.Prefix,
-		exampleLog, dir, d.exampleCommands(devFile.Server, dir), d.Rename(strings.Join(notes, "")))
+		exampleLog, describeTrust(system.Settings.Principals.TrustedTopics), dir,
+		d.exampleCommands(devFile.Server, dir), d.Rename(strings.Join(notes, "")))
+}
+
+// describeTrust says to whom unsigned records belong, for a value of the setting principal.trusted_topics.
+func describeTrust(trustedTopics string) string {
+	switch trustedTopics {
+	case config.DevTrustedTopics:
+		return "unsigned commands act as service:dev, with the role admin (--principal-trusted-topics)"
+	case "":
+		return "unsigned commands are anonymous, because other machines can reach Kafka (--principal-trusted-topics)"
+	default:
+		return "trusted topics: " + strings.Join(strings.Fields(trustedTopics), " ")
+	}
 }
 
 // exampleCommands returns shell commands that send an example command of the program and read the resulting state. It

@@ -2,7 +2,6 @@ package producer
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -31,11 +30,13 @@ type PublisherConfig struct {
 	// ServiceKey signs the commands. It has the form "<id>:<base64 of at least 32 bytes>". The application's setting
 	// principal.service_keys gives the key its service, roles and tenant (see
 	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md). If ServiceKey is empty, commands are
-	// anonymous.
+	// not signed. They then belong to the service that the application's setting principal.trusted_topics names for
+	// their topic, or else are anonymous.
 	ServiceKey string
-	// ReplyTopic is the service's topic in the application's setting replies.topics. It needs a ServiceKey. The
-	// publisher then reads only that topic, so results have no state and no events, and [Client.Await] fails. If
-	// ReplyTopic is empty, the publisher reads the outcomes topics, which show the data of all senders.
+	// ReplyTopic is the service's topic in the application's setting replies.topics. The publisher then reads only that
+	// topic, so results have no state and no events, and [Client.Await] fails. Anonymous commands get no replies, so it
+	// needs a ServiceKey or a trusted topic. If ReplyTopic is empty, the publisher reads the outcomes topics, which
+	// show the data of all senders.
 	ReplyTopic string
 	// Tracer creates a span for every command whose trace is sampled. Optional.
 	Tracer trace.Tracer
@@ -56,15 +57,12 @@ type handle = hidden.Value[transport.Transport]
 // NewPublisher connects to the brokers, reads the topics' partition counts, and starts to read the outcomes. ctx limits
 // only the call itself. Errors wrap [event.ErrConfig] or [event.ErrUnavailable], and never contain the key.
 func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) {
-	if cfg.ReplyTopic != "" && cfg.ServiceKey == "" {
-		return nil, fmt.Errorf("%w: publisher: ReplyTopic needs a ServiceKey", event.ErrConfig)
-	}
-
 	engineConfig := publisher.Config{
 		Kafka:      cfg.Kafka,
 		Prefix:     cfg.Prefix,
 		Aggregates: cfg.Aggregates,
 		ReplyTopic: cfg.ReplyTopic,
+		Sign:       omitAuth,
 		Tracer:     cfg.Tracer,
 		Logger:     cfg.Logger,
 	}
@@ -85,6 +83,12 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 	}
 
 	return &Publisher{handle: hidden.Of[transport.Transport](engine), engine: engine}, nil
+}
+
+// omitAuth leaves a command without the header cqrs-auth, so that it belongs to the service of a trusted topic.
+func omitAuth(c *wire.Command, _ string, _ []byte) error {
+	c.OmitsAuth = true
+	return nil
 }
 
 // Close closes the connections. Calls that are still waiting fail with [event.ErrOutcomeUnknown], and later calls fail

@@ -91,6 +91,8 @@ func prepare(prog *program.Program, host *process.Host) (program.StartServers, e
 		if s.kafkaListener, err = host.Listen("dev.kafka", config.Of[Config](host.Settings).Kafka); err != nil {
 			return nil, err
 		}
+
+		s.trustLoopback()
 	}
 
 	return func(ctx context.Context) (notes []string, err error) {
@@ -110,6 +112,15 @@ func prepare(prog *program.Program, host *process.Host) (program.StartServers, e
 
 		return adapt(ctx)
 	}, nil
+}
+
+// trustLoopback makes all commands topics trusted if only programs on this machine can write to them.
+func (s *servers) trustLoopback() {
+	address, isTCP := s.kafkaListener.Addr().(*net.TCPAddr)
+	principals := &s.Settings.Principals
+	if s.Embedding.TrustsLoopback && isTCP && address.IP.IsLoopback() && principals.TrustedTopics == "" {
+		principals.TrustedTopics = config.DevTrustedTopics
+	}
 }
 
 // open implements program.Feature.Open.

@@ -26,10 +26,6 @@ func TestFollowReadme(t *testing.T) {
 			checkExcerpt(t, "../../examples/shop/order", b)
 		case strings.HasPrefix(b.text, "go run ./cmd/cqrsflow dev"): // Its second line runs the tests.
 			r.startDev(t, "")
-		case strings.Contains(b.text, "kcat"):
-			r.stopDev(t)
-			r.startDev(t, " --policy-anonymous-roles clerk")
-			r.follow(t, b)
 		default:
 			r.follow(t, b)
 		}

@@ -55,6 +55,9 @@ func (s *Settings) check(errs *problems) {
 	if _, err := s.Principals.Services(); err != nil { // it also checks principal.keys
 		errs.add("%v", err)
 	}
+	if _, err := s.Principals.Trusted(); err != nil {
+		errs.add("%v", err)
+	}
 	if s.Topology.Replication == 0 {
 		errs.add("replication is 0: it must be -1 (the brokers' default) or at least 1")
 	}

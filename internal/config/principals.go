@@ -6,6 +6,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
+// DevTrustedTopics is the default of Principals.TrustedTopics in `cqrsflow dev`, if its Kafka listens on a loopback
+// address.
+const DevTrustedTopics = "*;service=dev;roles=admin;tenant=*"
+
 // Keyring returns the keys that sign and verify principals, or nil if none are set. Errors wrap event.ErrConfig and do
 // not reveal keys.
 func (p *Principals) Keyring() (*signature.Keyring, error) {
@@ -34,4 +38,14 @@ func (p *Principals) Services() (signature.Services, error) {
 	}
 
 	return services, nil
+}
+
+// Trusted returns the commands topics whose unsigned records belong to a service. Errors wrap event.ErrConfig.
+func (p *Principals) Trusted() (signature.TrustedTopics, error) {
+	trusted, err := signature.ParseTrustedTopics(p.TrustedTopics)
+	if err != nil {
+		return signature.TrustedTopics{}, fmt.Errorf("principal.trusted_topics: %w", err)
+	}
+
+	return trusted, nil
 }

@@ -134,15 +134,16 @@ type Schemas struct {
 
 // Principals configures how the senders of commands are authenticated.
 type Principals struct {
-	Keys        string `key:"principal.keys" secret:"true" help:"Keys that sign the principal of a command, so that the command processor can verify the sender. Format: <id>:<base64 of at least 32 bytes>, …, with the current key first. Required unless policy.mode is off, in which case senders are recorded unverified if no keys are set. With the embedded Kafka, a key is generated."`
-	ServiceKeys string `key:"principal.service_keys" secret:"true" help:"Keys with which other services sign the commands that they publish to Kafka, separated by white space. Format: <id>:<base64 of at least 32 bytes>;service=NAME;roles=A,B;tenant=NAME. Roles and tenant are optional, and tenant=* means all tenants. Only the role 'command' needs them. See docs/guides/service-keys.md."`
+	Keys          string `key:"principal.keys" secret:"true" help:"Keys that sign the principal of a command, so that the command processor can verify the sender. Format: <id>:<base64 of at least 32 bytes>, …, with the current key first. Required unless policy.mode is off, in which case senders are recorded unverified if no keys are set. With the embedded Kafka, a key is generated."`
+	ServiceKeys   string `key:"principal.service_keys" secret:"true" help:"Keys with which other services sign the commands that they publish to Kafka, separated by white space. Format: <id>:<base64 of at least 32 bytes>;service=NAME;roles=A,B;tenant=NAME. Roles and tenant are optional, and tenant=* means all tenants. Only the role 'command' needs them. See docs/guides/service-keys.md."`
+	TrustedTopics string `key:"principal.trusted_topics" help:"Commands topics whose unsigned records belong to a service, because Kafka's ACLs decide who may write to them. Entries are separated by white space. Format: AGGREGATE;service=NAME;roles=A,B;tenant=NAME, with the name of an aggregate type or boundary, or * for all others. Roles and tenant are optional, and tenant=* means all tenants. Only the role 'command' needs it. If unset, no topic is trusted, but 'dev' uses *;service=dev;roles=admin;tenant=* while its Kafka listens on a loopback address; the value none prevents that. See docs/guides/trusted-topics.md."`
 }
 
 // Policies configures authorization.
 type Policies struct {
 	Mode           string   `key:"policy.mode" default:"enforce" oneof:"enforce,off" help:"Whether policies are enforced for commands and queries. With off, anyone who has a token may do everything. Enforcement requires principal.keys."`
 	Dir            string   `key:"policy.dir" format:"path" help:"Directory of Cedar policies (*.cedar). They replace the built-in policies and are reloaded when they change."`
-	AnonymousRoles []string `key:"policy.anonymous_roles" help:"Roles of anonymous callers, which are unsigned commands in Kafka and HTTP requests without a token. If unset, only the policies that permit Anonymous apply to these callers."`
+	AnonymousRoles []string `key:"policy.anonymous_roles" help:"Roles of anonymous callers, which are HTTP requests without a token, and unsigned records on topics that are not in principal.trusted_topics. If unset, only the policies that permit Anonymous apply to these callers."`
 }
 
 // Processor configures the command role.

@@ -52,6 +52,9 @@ type Embedding struct {
 	ResetAggregates []string
 	// IsDisposable is true if the data need not survive a crash of the machine.
 	IsDisposable bool
+	// TrustsLoopback is true if unsigned records get all rights, unless other machines can reach the embedded Kafka or
+	// principal.trusted_topics is set. Only `cqrsflow dev` sets it.
+	TrustsLoopback bool
 }
 
 // Has reports whether the process has at least one of the roles.

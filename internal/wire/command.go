@@ -79,6 +79,10 @@ type Command struct {
 	// Auth proves who sent the command. It is the header cqrs-auth, which package principal signs. It is empty if the
 	// command is unsigned, and is cleared before the command is decided.
 	Auth string
+	// OmitsAuth is true if the command's record has no header cqrs-auth. On a trusted topic, such a command belongs to
+	// the topic's service. If OmitsAuth is false and Auth is empty, the header is "anonymous", which has no rights of
+	// any service. So the application's own commands must leave it false.
+	OmitsAuth bool
 	// Variant is the text form of the command's Assignment, or empty if the command is not part of an experiment. Do
 	// not trust it before the signature has been verified.
 	Variant string

@@ -7,6 +7,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -15,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -74,6 +76,11 @@ func processorConfig(ctx context.Context, env *process.Env, role Config) (proces
 		return processor.Config{}, err
 	}
 
+	trusted, err := trustedTopics(env, aggregates.Names(role.Logs))
+	if err != nil {
+		return processor.Config{}, err
+	}
+
 	// The memory for caches is split evenly between the processor's cache and the cache of its local store.
 	cfg := processor.Config{
 		Kafka:           env.Kafka,
@@ -95,6 +102,7 @@ func processorConfig(ctx context.Context, env *process.Env, role Config) (proces
 		StoreCacheBytes: int64(settings.CacheBytes / 2),
 		Principals:      env.CommandKeys,
 		Services:        services,
+		Trusted:         trusted,
 		Reject:          settings.Reject,
 		Cipher:          role.Vault,
 		SignatureValid:  env.SignatureValidity(),
@@ -116,4 +124,18 @@ func processorConfig(ctx context.Context, env *process.Env, role Config) (proces
 	cfg.HasLiveKeys = role.Vault.HasLiveKeys
 	cfg.LostErasures, err = role.Vault.LostErasures(ctx)
 	return cfg, err
+}
+
+// trustedTopics returns the setting principal.trusted_topics, after it has checked that the setting names only logs.
+func trustedTopics(env *process.Env, logs []string) (signature.TrustedTopics, error) {
+	trusted, err := env.Settings.Principals.Trusted()
+	if err != nil {
+		return trusted, err
+	}
+
+	if err := trusted.CheckLogs(logs); err != nil {
+		return trusted, fmt.Errorf("%s: %w", env.Settings.Name("principal.trusted_topics"), err)
+	}
+
+	return trusted, nil
 }

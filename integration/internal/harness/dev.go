@@ -53,8 +53,8 @@ func NewDev(t testing.TB, flags ...string) *Dev {
 // Launch starts the process without waiting until it is ready.
 func (d *Dev) Launch(t testing.TB, flags ...string) {
 	t.Helper()
-	// Tests publish unsigned commands to Kafka. Such commands are anonymous, so the anonymous principal gets the
-	// "admin" role. Over HTTP, the gateway's routes need a token.
+	// Tests also publish commands with the application's own publisher. Such commands are anonymous, so the anonymous
+	// principal gets the "admin" role. Over HTTP, the gateway's routes need a token.
 	settings := []string{"CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_ANONYMOUS_ROLES=admin"}
 	d.Process = Start(t, "dev", settings, slices.Concat(d.args, flags)...)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Command returns the record of a command for the given topic and partition. data must not change afterwards.
@@ -40,7 +41,12 @@ func (e *Encoder) Command(
 	e.addText(hTraceParent, command.TraceParent)
 	e.addText(hMetadata, command.Metadata.String())
 	e.addText(hPrepared, command.Prepared)
-	e.addText(hAuth, command.Auth)
+	if command.Auth != "" {
+		e.addText(hAuth, command.Auth)
+	} else if !command.OmitsAuth {
+		e.addText(hAuth, anonymousAuth)
+	}
+
 	e.addText(hVariant, command.Variant)
 	if command.Reactions > 0 {
 		e.addNumber(hReactions, int64(command.Reactions))
@@ -94,6 +100,7 @@ func ParseCommand(
 		}
 	}
 	mediaType = JSON
+	command.OmitsAuth = true
 	var subject []byte
 	for i := range rec.Headers {
 		hdr := &rec.Headers[i]
@@ -194,7 +201,12 @@ func ParseCommand(
 		case hReadAgain:
 			command.ReadAgain = len(hdr.Value) > 0
 		case hAuth:
-			command.Auth = string(hdr.Value) // its length is checked when it is verified
+			command.OmitsAuth = false
+			if len(hdr.Value) == 0 {
+				malformed(hAuth, hdr.Value, "a signature; remove it from a record that is not signed")
+			} else if unsafeString(hdr.Value) != anonymousAuth {
+				command.Auth = string(hdr.Value) // its length is checked when it is verified
+			}
 		case hVariant:
 			// An experiment must never make a command fail, so an invalid value is not an error, and later counts as an
 			// unknown variant. An overlong value is cut to one byte more than the limit, so that it stays invalid.
@@ -233,6 +245,16 @@ func ParseCommand(
 	if err != nil {
 		return command, mediaType, err
 	}
+	if command.Type == "" && isStructured(mediaType, rec.Value) {
+		return command, mediaType, fmt.Errorf("%w: the record is a CloudEvent in structured mode; send it in binary "+
+			"mode, with the attributes as headers such as ce_type, and only the data as the value", event.ErrMalformed)
+	}
+	if len(rec.Key) == 0 {
+		return command, mediaType, missingKeyError(isBoundary)
+	}
+	if addressErr != nil && !isBoundary {
+		return command, mediaType, fmt.Errorf("%w; correct the record's key", addressErr)
+	}
 	if addressErr != nil {
 		return command, mediaType, addressErr
 	}
@@ -245,10 +267,49 @@ func ParseCommand(
 
 	if rec.Value == nil {
 		return command, mediaType, fmt.Errorf(
-			"%w: the value is null; an empty command must have zero bytes", event.ErrMalformed)
+			"%w: the value is null; send {} or zero bytes for a command without fields", event.ErrMalformed)
 	}
 
 	return command, mediaType, nil
+}
+
+// missingKeyError returns the error for a command without a record key.
+func missingKeyError(isBoundary bool) error {
+	want := "the ID of the stream, such as o-1, or with a tenant acme/o-1"
+	if isBoundary {
+		want = "the tenant, or " + wire.NoTenant + " without tenants"
+	}
+
+	return fmt.Errorf("%w: the record has no key; it must be %s (CloudEvents SDKs take it from the attribute "+
+		"partitionkey)", event.ErrMalformed, want)
+}
+
+// isStructured reports whether a value looks like a CloudEvent in structured mode. Some SDKs do not set the content
+// type that the specification requires for this mode.
+func isStructured(mediaType string, value []byte) bool {
+	return strings.HasPrefix(mediaType, "application/cloudevents") || bytes.Contains(value, []byte(`"specversion"`))
+}
+
+// EncodingAdvice returns the probable reason why the value of a command cannot be decoded as its content type, with the
+// remedy. It returns "" if the value seems to have the right encoding.
+func EncodingAdvice(mediaType string, value []byte) string {
+	isJSON, err := codec.IsJSON(mediaType)
+	if err != nil || len(value) == 0 {
+		return ""
+	}
+
+	looksLikeJSON := bytes.HasPrefix(bytes.TrimSpace(value), []byte("{"))
+	switch {
+	case value[0] == 0:
+		return "the value seems to begin with the ID of a schema (Confluent's wire format); for protobuf, set the " +
+			"header content-type to " + Framed + ", and for JSON, use a serializer without a schema registry"
+	case isJSON && !looksLikeJSON:
+		return "the value must be a JSON object; for binary protobuf, set the header content-type to " + Protobuf
+	case !isJSON && looksLikeJSON:
+		return "the value seems to be JSON; set the header content-type to " + JSON
+	default:
+		return ""
+	}
 }
 
 // DefaultCommandID returns the ID of a command that was sent without an ID: "<partition>-<offset>".
@@ -258,6 +319,10 @@ func DefaultCommandID(partition int32, offset int64) string {
 	b = append(b, '-')
 	return string(strconv.AppendInt(b, offset, 10))
 }
+
+// anonymousAuth is the header cqrs-auth of a command that the application publishes without a signature, for example
+// for an HTTP request without a token. It needs no proof, because it only gives up the rights of a trusted topic.
+const anonymousAuth = "anonymous"
 
 // maxText is the maximum length, in bytes, of values that are copied from a command to its events and its outcome.
 const maxText = 256

@@ -120,7 +120,7 @@ func TestCommandByHand(t *testing.T) {
 		},
 	}
 	got, content, err := ParseCommand(r, "order", false, nil)
-	want := wire.Command{ID: "3-17", Aggregate: "order", Type: "order.v1.PayOrder", Stream: "o-1"}
+	want := wire.Command{OmitsAuth: true, ID: "3-17", Aggregate: "order", Type: "order.v1.PayOrder", Stream: "o-1"}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil || content != JSON {
 		t.Fatal(diff, err, content)
 	}

@@ -6,5 +6,6 @@
 // under another ID.
 //
 // The application signs with a [Keyring], whose keys can sign as any principal. Another service gets a [ServiceKey],
-// which signs only for that service. See docs/format/principal.md for the format of the header.
+// which signs only for that service, or writes unsigned records to one of the [TrustedTopics]. See
+// docs/format/principal.md for the format of the header.
 package signature

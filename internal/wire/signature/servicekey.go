@@ -103,10 +103,9 @@ func (k *ServiceKey) header(m *Message, signed, expires int64) string {
 	return serviceHeaderPrefix + k.id + ";signed=" + signedText + ";expires=" + expiresText + ";mac=" + mac
 }
 
-// ErrSystemOnly means that a command with a service key has a header that only the application may set. It wraps
+// ErrSystemOnly means that a command of a [Service] has a header that only the application may set. It wraps
 // [event.ErrInvalid].
-var ErrSystemOnly = fmt.Errorf("%w: a service key cannot sign a header that only the application may set",
-	event.ErrInvalid)
+var ErrSystemOnly = fmt.Errorf("%w: the record has a header that only the application may set", event.ErrInvalid)
 
 // checkSystemFields returns ErrSystemOnly, with the name of the header, if a command has a field with which the
 // application's own parts influence a decision or its reactions.

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// allTenants is the tenant of a key that may send commands for every tenant.
+	// allTenants is the tenant of a service that may send commands for every tenant.
 	allTenants = "*"
 	// maxServiceValidity limits the lifetime of a service key's signature. A copy of a record is recognized only within
 	// the deduplication window, so a signature must expire long before that window ends.
@@ -38,15 +38,13 @@ var (
 //
 // Services is separate from [Keyring], so nothing that verifies HTTP headers knows a service key.
 type Services struct {
-	byKeyID map[string]service
+	byKeyID map[string]keyedService
 }
 
-// service is one entry of the setting principal.service_keys.
-type service struct {
-	key       *ServiceKey
-	principal principal.Principal
-	// anyTenant is true if the key may send commands for all tenants. principal.Tenant is then empty.
-	anyTenant bool
+// keyedService is one entry of the setting principal.service_keys.
+type keyedService struct {
+	Service
+	key *ServiceKey
 }
 
 // ParseServices parses the value of the setting principal.service_keys. Its entries are separated by white space, and
@@ -60,9 +58,9 @@ type service struct {
 // another entry, is an error, because its holder could then sign as someone else. Errors wrap [event.ErrConfig] and
 // never contain a key.
 func ParseServices(text string, system *Keyring) (Services, error) {
-	services := Services{byKeyID: map[string]service{}}
+	services := Services{byKeyID: map[string]keyedService{}}
 	for i, entry := range strings.Fields(text) {
-		parsed, err := parseService(entry)
+		parsed, err := parseKeyEntry(entry)
 		if err == nil {
 			err = services.checkDistinct(parsed.key, system)
 		}
@@ -80,14 +78,26 @@ func ParseServices(text string, system *Keyring) (Services, error) {
 var errEntryForm = errors.New("it must have the form <id>:<base64>;service=NAME;roles=A,B;tenant=NAME, " +
 	"without spaces; roles and tenant are optional")
 
-func parseService(entry string) (service, error) {
+func parseKeyEntry(entry string) (keyedService, error) {
+	keyText, service, err := parseEntry(entry, errEntryForm)
+	if err != nil {
+		return keyedService{}, err
+	}
+
+	key, err := parseServiceKey(keyText)
+	return keyedService{Service: service, key: key}, err
+}
+
+// parseEntry parses an entry of the form "<head>;service=NAME;roles=A,B;tenant=NAME". It returns formErr if the entry
+// has another form. No error quotes the entry.
+func parseEntry(entry string, formErr error) (head string, parsed Service, err error) {
 	parts := strings.Split(entry, ";")
 	values := map[string]string{}
 	for _, part := range parts[1:] {
 		name, value, _ := strings.Cut(part, "=")
 		isKnown := slices.Contains([]string{"service", "roles", "tenant"}, name)
 		if !isKnown || value == "" || values[name] != "" {
-			return service{}, errEntryForm
+			return "", Service{}, formErr
 		}
 
 		values[name] = value
@@ -95,34 +105,29 @@ func parseService(entry string) (service, error) {
 
 	name := values["service"]
 	if name == "" {
-		return service{}, errEntryForm
+		return "", Service{}, formErr
 	}
 	if err := wire.CheckServiceName(name); err != nil {
-		return service{}, err
+		return "", Service{}, err
 	}
 
-	key, err := parseServiceKey(parts[0])
-	if err != nil {
-		return service{}, err
-	}
-
-	parsed := service{key: key, principal: principal.Principal{Kind: principal.Service, ID: name}}
+	parsed.Principal = principal.Principal{Kind: principal.Service, ID: name}
 	if roles := values["roles"]; roles != "" {
-		parsed.principal.Roles = slices.Compact(slices.Sorted(strings.SplitSeq(roles, ",")))
+		parsed.Principal.Roles = slices.Compact(slices.Sorted(strings.SplitSeq(roles, ",")))
 	}
 
 	if values["tenant"] == allTenants {
 		parsed.anyTenant = true
 	} else {
-		parsed.principal.Tenant = values["tenant"]
+		parsed.Principal.Tenant = values["tenant"]
 	}
 
-	if checkPrincipal(parsed.principal) != nil { // not wrapped, because it quotes the values
-		return service{}, fmt.Errorf("the key %s can have up to %d roles, each with 1 to %d of the characters "+
-			"a-z 0-9 _ -, and a tenant with up to 64 of the characters A-Z a-z 0-9 . _ : -", key.id, MaxRoles, MaxRole)
+	if checkPrincipal(parsed.Principal) != nil { // not wrapped, because it quotes the values
+		return "", Service{}, fmt.Errorf("a service can have up to %d roles, each with 1 to %d of the characters "+
+			"a-z 0-9 _ -, and a tenant with up to 64 of the characters A-Z a-z 0-9 . _ : -", MaxRoles, MaxRole)
 	}
 
-	return parsed, nil
+	return parts[0], parsed, nil
 }
 
 // checkDistinct returns an error if the key's ID or its secret is already in use.
@@ -174,7 +179,6 @@ func (s Services) Verify(
 	// Comparing the whole header also rejects other spellings of the same values, which would pass as new signatures.
 	message := MessageOf(topic, c, contentType, body)
 	expected := sender.key.header(&message, h.signed, h.expires)
-	isOwnTenant := c.Tenant == "" || c.Tenant == sender.principal.Tenant
 	switch {
 	case !hmac.Equal([]byte(c.Auth), []byte(expected)): // in constant time
 		return principal.Principal{}, ErrSignature
@@ -182,15 +186,13 @@ func (s Services) Verify(
 		return principal.Principal{}, ErrExpired
 	case h.expires > min(h.signed, now.UnixMicro())+maxServiceValidity.Microseconds():
 		return principal.Principal{}, ErrValidTooLong
-	case !isOwnTenant && !sender.anyTenant:
-		return principal.Principal{}, ErrOtherTenant
 	}
 
-	if err := checkSystemFields(c); err != nil {
+	if err := sender.Check(c); err != nil {
 		return principal.Principal{}, err
 	}
 
-	return sender.principal, nil
+	return sender.Principal, nil
 }
 
 // parseServiceHeader parses a header that ServiceKey.header has written.

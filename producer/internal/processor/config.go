@@ -98,6 +98,8 @@ type Config struct {
 	SignatureValid time.Duration
 	// Services verify the commands that other services have signed with service keys. Optional.
 	Services signature.Services
+	// Trusted names the services to which the unsigned records of commands topics belong. Optional.
+	Trusted signature.TrustedTopics
 	// Reject lists commands that are rejected without calling the aggregate. Use it for commands that make the
 	// aggregate loop or crash. An entry selects commands by position ("order/3@17", with the offset in the commands
 	// topic), by stream ("order/o-1", with a tenant "acme/order/o-1") or by type ("order.v1.PayOrder").
@@ -140,8 +142,8 @@ type Hooks struct {
 	Loaded func(aggregate string, cached, read int)
 	// Restored is called when a partition begins to serve, with the number of its events and how long restoring took.
 	Restored func(aggregate string, partition int32, events int64, took time.Duration)
-	// CausedRejected is called when a command with a causation ID or a service key was not accepted. Usually no caller
-	// waits for the outcome of such a command. The command is also logged.
+	// CausedRejected is called when a command with a causation ID, or from another program, was not accepted. Usually
+	// no caller waits for the outcome of such a command. The command is also logged.
 	CausedRejected func(aggregate, code string)
 	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
 	Denied func(Denial)

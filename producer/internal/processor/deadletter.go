@@ -46,10 +46,10 @@ func (h *commandHandler) deadLetter(part *partition, rec *kgo.Record, cmd *wire.
 
 	signer := &h.scratch.sender
 	outcome.Unverified = !signer.reactor
-	// No reactor signs with a service key, uses a signature twice, or writes to the wrong partition.
+	// No reactor acts as another service, uses a signature twice, or writes to the wrong partition.
 	isCopy := signer.wasRepetition || errors.Is(signer.verifyErr, errCopiedRecord)
 	isMisplaced := topology.PartitionOf(part.typ.RecordKey(cmd.Address()), part.count) != part.number
-	if signer.serviceKey || isCopy || isMisplaced {
+	if signer.isExternal || isCopy || isMisplaced {
 		return nil
 	}
 

@@ -134,6 +134,7 @@ func (h *commandHandler) handle(part *partition, rec *kgo.Record, now time.Time)
 		return *outcome, err
 	}
 
+	h.adviseOnInvalid(part, rec, contentType, parseErr == nil, outcome)
 	h.describeSender(cmd, outcome)
 	h.rememberSignature(part, cmd, outcome)
 	if part.overlay.lastAppend >= 0 {

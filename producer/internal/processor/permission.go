@@ -26,7 +26,7 @@ type Authorizer interface {
 // AuthorizationRequest is the input of an Authorizer.
 type AuthorizationRequest struct {
 	// Principal is the verified sender, as it applies to the stream's aggregate type. It is the zero value if the
-	// command was not signed.
+	// command is anonymous.
 	Principal principal.Principal
 	// Command is the command's type, such as "order.v1.PayOrder".
 	Command string
@@ -54,7 +54,7 @@ type Decision struct {
 
 // Denial describes a denied command for an audit, without its body.
 type Denial struct {
-	// Principal is "anonymous" if the command has no valid signature.
+	// Principal is "anonymous" if the command has neither a valid signature nor the rights of a trusted topic.
 	Principal string
 	// Tenant is the stream's tenant.
 	Tenant    string
@@ -66,6 +66,8 @@ type Denial struct {
 	Code string
 	// Policy is the policy that decided. If no policy was asked, it is empty, and Reason explains the denial.
 	Policy, Reason string
+	// Advice tells a program that publishes to Kafka what to correct. It is empty for other senders.
+	Advice string
 	// Partition and Offset are the command's position in its topic.
 	Partition int32
 	Offset    int64
@@ -84,6 +86,9 @@ func (d *Denial) message() string {
 	if d.Reason != "" {
 		message += ": " + d.Reason
 	}
+	if d.Advice != "" {
+		message += "; " + d.Advice
+	}
 
 	return message
 }
@@ -93,6 +98,7 @@ func (d *Denial) message() string {
 type authChecker struct {
 	keys      *signature.Keyring
 	services  signature.Services
+	trusted   signature.TrustedTopics
 	authorize Authorizer
 }
 
@@ -108,13 +114,29 @@ type sender struct {
 	// reactor reports whether a reactor has sent the command. Without keys it is true, because any sender may then
 	// claim to be a reactor.
 	reactor bool
-	// serviceKey is true if the command claims to be signed with a service key, and not by the application.
-	serviceKey bool
+	// isExternal is true if the limits of another service apply to the command: it claims to be signed with a service
+	// key, or it comes from a trusted topic while policies are enforced.
+	isExternal bool
+	// trusted is the service of the topic, if the command belongs to it. It is set even if verifyErr is.
+	trusted *signature.Service
 	// service is wire.Outcome.Service.
 	service string
 	// wasRepetition is true if the window contains this signature for an earlier record whose outcome was "accepted".
 	// The signature can outlast the accepted command in the deduplication window.
 	wasRepetition bool
+}
+
+// isOtherProgram reports whether a command was published to Kafka by a program other than the application.
+func (s *sender) isOtherProgram(cmd *wire.Command) bool { return s.isExternal || cmd.OmitsAuth }
+
+// name returns the sender's name for outcomes and the log. The service of a trusted topic is known even if its command
+// has claimed too much, and therefore has no principal.
+func (s *sender) name() string {
+	if s.trusted != nil && s.verifyErr != nil {
+		return s.trusted.Principal.OutsideTenant().String()
+	}
+
+	return s.principal.String()
 }
 
 // errCopiedRecord denies a record that is a copy of a command that was not accepted. The copy might be accepted now,
@@ -147,6 +169,11 @@ func (h *commandHandler) verifySender(
 	contentType string,
 	now time.Time,
 ) error {
+	if service := h.auth.trusted.ServiceOf(part.typ.Name); service != nil && cmd.OmitsAuth {
+		h.attributeTo(service, cmd)
+		return nil
+	}
+
 	signer := &h.scratch.sender
 	*signer = sender{reactor: h.auth.keys == nil}
 	topic := part.topics.Commands
@@ -155,7 +182,7 @@ func (h *commandHandler) verifySender(
 	case signature.HasServiceKey(cmd):
 		signer.principal, signer.verifyErr = h.auth.services.Verify(topic, cmd, contentType, rec.Value, received)
 		signer.signed = signer.verifyErr == nil
-		signer.serviceKey = true
+		signer.isExternal = true
 		signer.service = signer.principal.OutsideTenant().ID
 		signer.reactor = false
 	case h.auth.keys != nil && cmd.Auth != "":
@@ -165,7 +192,7 @@ func (h *commandHandler) verifySender(
 	}
 
 	if signer.signed && part.wasSignedBeforeRestore(cmd, received) {
-		*signer = sender{verifyErr: errSignedBeforeRestore, serviceKey: signer.serviceKey}
+		*signer = sender{verifyErr: errSignedBeforeRestore, isExternal: signer.isExternal}
 	}
 
 	if signer.signed {
@@ -222,10 +249,11 @@ func (h *commandHandler) lacksPreparation(cmd *wire.Command, commandType *aggreg
 	return !signer.signed || cmd.Prepared != commandType.Prepared
 }
 
-// isUnsigned reports whether a command lacks a signature although policies are enforced. Such a command must not get
-// more than a service key does, or the holder of a key could just omit its signature.
+// isUnsigned reports whether a command has neither a signature nor a trusted topic, although policies are enforced.
+// Such a command must not get more than a service key does, or the holder of a key could just omit its signature.
 func (h *commandHandler) isUnsigned() bool {
-	return !h.scratch.sender.signed && h.auth.keys != nil && h.auth.authorize != nil
+	signer := &h.scratch.sender
+	return !signer.signed && signer.trusted == nil && h.auth.keys != nil && h.auth.authorize != nil
 }
 
 // describeSender adds what is proven about the sender to the outcome of a command that has been decided.
@@ -234,6 +262,10 @@ func (h *commandHandler) describeSender(cmd *wire.Command, outcome *wire.Outcome
 	outcome.Service = signer.service
 	if outcome.Kind == event.Accepted {
 		return
+	}
+
+	if signer.trusted != nil {
+		outcome.Principal = signer.name()
 	}
 
 	outcome.TenantUnverified = cmd.Tenant != "" && (signer.verifyErr != nil || h.isUnsigned())
@@ -290,7 +322,7 @@ func (h *commandHandler) isPermitted(
 	verifyErr := h.scratch.sender.verifyErr
 	deny := func(code, policy, reason string) bool {
 		h.scratch.denial = Denial{
-			Principal: caller.String(),
+			Principal: h.scratch.sender.name(),
 			Tenant:    cmd.Tenant,
 			Aggregate: cmd.Aggregate,
 			Stream:    cmd.Stream,
@@ -302,6 +334,10 @@ func (h *commandHandler) isPermitted(
 			Partition: rec.Partition,
 			Offset:    rec.Offset,
 		}
+		if cmd.OmitsAuth && h.scratch.sender.trusted == nil {
+			h.scratch.denial.Advice = untrustedTopicAdvice
+		}
+
 		return false
 	}
 	switch {
@@ -311,7 +347,7 @@ func (h *commandHandler) isPermitted(
 		return deny(wire.CodePrincipalInvalid, "", verifyErr.Error())
 	case cmd.Tenant != "" && h.isUnsigned():
 		return deny(wire.CodePermissionDenied, "", "an unsigned command cannot name a tenant")
-	case !commandType.Public && (h.scratch.sender.serviceKey || h.isUnsigned()):
+	case !commandType.Public && (h.scratch.sender.isExternal || h.isUnsigned()):
 		return deny(wire.CodePermissionDenied, "", "only the application can send an internal command")
 	}
 
@@ -319,11 +355,17 @@ func (h *commandHandler) isPermitted(
 		return true
 	}
 
-	if decision := h.callAuthorizer(part, cmd, caller, body, stream); !decision.Allowed {
-		return deny(wire.CodePermissionDenied, decision.Policy, "")
+	decision := h.callAuthorizer(part, cmd, caller, body, stream)
+	if decision.Allowed {
+		return true
 	}
 
-	return true
+	deny(wire.CodePermissionDenied, decision.Policy, "")
+	if advice := h.policyAdvice(part, cmd, body, stream); advice != "" {
+		h.scratch.denial.Advice = advice
+	}
+
+	return false
 }
 
 // callAuthorizer calls the Authorizer. If the Authorizer or the aggregate panics, the command is denied.
@@ -386,6 +428,9 @@ func (w *worker) reportDenials(denials []Denial) {
 		}
 		if denial.Reason != "" {
 			attrs = append(attrs, "reason", denial.Reason)
+		}
+		if denial.Advice != "" {
+			attrs = append(attrs, "advice", denial.Advice)
 		}
 
 		w.log.Warn("denied", attrs...)

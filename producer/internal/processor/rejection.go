@@ -1,6 +1,8 @@
 package processor
 
 import (
+	"time"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -9,6 +11,8 @@ import (
 // in the log, but usually no caller waits for it. So it is logged and counted once it is committed.
 type causedRejection struct {
 	aggregate, code string
+	// isFromOtherProgram is true if the log line is subject to a logLimiter.
+	isFromOtherProgram bool
 	// attrs are the attributes of the log line.
 	attrs []any
 }
@@ -16,7 +20,7 @@ type causedRejection struct {
 // causedRejectionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
 // caller waits for it.
 func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome) (causedRejection, bool) {
-	isCaused := cmd.CausationID != "" || from.serviceKey
+	isCaused := cmd.CausationID != "" || from.isOtherProgram(cmd)
 	if outcome.Kind == event.Accepted || !isCaused {
 		return causedRejection{}, false
 	}
@@ -27,8 +31,9 @@ func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome) (
 	}
 
 	return causedRejection{
-		aggregate: outcome.Address().Log(),
-		code:      outcome.Code,
+		aggregate:          outcome.Address().Log(),
+		code:               outcome.Code,
+		isFromOtherProgram: from.isOtherProgram(cmd),
 		attrs: []any{
 			"aggregate", outcome.Aggregate,
 			"stream", string(outcome.Address().Key()),
@@ -47,9 +52,26 @@ func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome) (
 // reportCausedRejections logs each rejection, and calls Hooks.CausedRejected for it.
 func (w *worker) reportCausedRejections(rejections []causedRejection) {
 	for i := range rejections {
-		w.log.Warn("a command that an event or another service caused was not accepted", rejections[i].attrs...)
+		w.logRejection(&rejections[i], time.Now())
 		if hook := w.p.cfg.Hooks.CausedRejected; hook != nil {
 			hook(rejections[i].aggregate, rejections[i].code)
 		}
 	}
+}
+
+// logRejection logs a rejection. A misconfigured program has all its commands refused for the same reason, so only
+// some of them are logged. The next line then has the number of omitted lines.
+func (w *worker) logRejection(rejection *causedRejection, now time.Time) {
+	attrs := rejection.attrs
+	if rejection.isFromOtherProgram {
+		omitted, isAllowed := w.rejectionLines.allow(rejection.aggregate+"/"+rejection.code, now)
+		if !isAllowed {
+			return
+		}
+		if omitted > 0 {
+			attrs = append(attrs, "omittedBefore", omitted)
+		}
+	}
+
+	w.log.Warn("a command that an event or another service caused was not accepted", attrs...)
 }

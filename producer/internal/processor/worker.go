@@ -27,7 +27,9 @@ type worker struct {
 	id      string // the start of the transactional IDs
 	log     *slog.Logger
 	handler commandHandler
-	enc     encoder
+	// rejectionLines limits the log lines about the refused commands of other programs.
+	rejectionLines logLimiter
+	enc            encoder
 	// batchLimit is the maximum number of commands in the next transaction. It is reduced after a failed transaction,
 	// which may have been too large for the timeout or the broker, and grows again with each committed one.
 	batchLimit int
@@ -115,10 +117,17 @@ func newWorker(p *Processor, index int) *worker {
 	w.handler.reject = p.cfg.Reject
 	w.handler.cipher = p.cfg.Cipher
 	w.handler.lostErasures = p.cfg.LostErasures
-	w.handler.auth = authChecker{keys: p.cfg.Principals, services: p.cfg.Services, authorize: p.cfg.Authorize}
+	w.handler.auth = authChecker{
+		keys:      p.cfg.Principals,
+		services:  p.cfg.Services,
+		trusted:   p.cfg.Trusted,
+		authorize: p.cfg.Authorize,
+	}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.
-	w.handler.isSigned = func(cmd *wire.Command) bool { return p.cfg.Principals == nil || cmd.Principal != "" }
+	w.handler.isSigned = func(cmd *wire.Command) bool {
+		return p.cfg.Principals == nil || (cmd.Principal != "" && !cmd.OmitsAuth)
+	}
 	w.handler.reportVariant = func(part *partition, result string) {
 		if hook := p.cfg.Hooks.Variant; hook != nil {
 			hook(part.typ.Name, result)

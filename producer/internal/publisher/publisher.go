@@ -40,7 +40,7 @@ type Config struct {
 	// InFlight is the maximum number of commands from Enqueue that can wait for their outcomes at once. Default 10,000.
 	InFlight int
 	// Sign sets a command's Auth just before it is published, as signature.ServiceKey does. It is not called if Auth is
-	// already set. If nil, commands are not signed. It is called concurrently.
+	// already set. If nil, commands are anonymous. It is called concurrently.
 	Sign func(c *wire.Command, contentType string, body []byte) error
 	// OnWaitEnd, if set, is called when Do or Enqueue stops waiting for an outcome. It receives the duration of the
 	// wait, and an error if no outcome arrived. It is called concurrently and must return quickly.

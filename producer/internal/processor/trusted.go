@@ -1,0 +1,36 @@
+package processor
+
+import (
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+)
+
+// A record without the header cqrs-auth belongs to the service of its topic, if the topic is trusted (docs/adr/0112).
+// The application writes that header on each of its own records, so none of them gets the rights of the service.
+
+// attributeTo makes the service of a trusted topic the sender of a command. The service has the same limits as one
+// with a key, unless policies are off: the command could then do as much as an anonymous one.
+func (h *commandHandler) attributeTo(service *signature.Service, cmd *wire.Command) {
+	shared := service.Principal.OutsideTenant()
+	signer := &h.scratch.sender
+	*signer = sender{trusted: service, service: shared.ID, isExternal: h.auth.authorize != nil}
+	if signer.isExternal {
+		signer.verifyErr = service.Check(cmd)
+	}
+
+	// Only the application may set these fields.
+	cmd.Origin = ""
+	cmd.After = time.Time{}
+	if signer.verifyErr != nil {
+		return
+	}
+
+	signer.principal = shared
+	if cmd.Tenant == service.Principal.Tenant {
+		signer.principal = service.Principal
+	}
+
+	cmd.Principal = signer.principal.String()
+}
