@@ -40,6 +40,9 @@ x-environment: &environment
   CQRSFLOW_HTTP_HOSTS: ${CQRSFLOW_HTTP_HOSTS:-gateway,api,identity,command,project,react}
   # Signs the sender of a command, so that policies can be enforced: 32 bytes in base64.
   CQRSFLOW_PRINCIPAL_KEYS: ${CQRSFLOW_PRINCIPAL_KEYS:-local:Zm9yIHRoaXMgbWFjaGluZSBvbmx5LCBubyBzZWNyZXQ=}
+  # Unsigned records of these topics belong to a service, as in 'order;service=billing;roles=clerk'. This Kafka has no
+  # ACLs, so everyone who can reach it would have these rights.
+  CQRSFLOW_PRINCIPAL_TRUSTED_TOPICS: ${CQRSFLOW_PRINCIPAL_TRUSTED_TOPICS:-none}
   # The operations port, for 'cqrsflow ready' in the container.
   CQRSFLOW_OPS_URL: http://127.0.0.1:9080
 

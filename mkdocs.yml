@@ -98,6 +98,7 @@ nav:
           - guides/inbound.md
           - guides/outbound.md
           - guides/readers.md
+          - guides/trusted-topics.md
           - guides/service-keys.md
           - guides/workers.md
       - Evolve:

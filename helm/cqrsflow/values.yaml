@@ -93,6 +93,9 @@ principals:
   # Key under which that Secret contains the keys of other services (docs/guides/service-keys.md). Only pods that run
   # the role command get them. If empty, there are no such keys.
   serviceKeysKey: ""
+  # Commands topics whose unsigned records belong to a service, such as "order;service=billing;roles=clerk". Kafka's
+  # ACLs must decide who may write to them (docs/guides/trusted-topics.md).
+  trustedTopics: []
 
 # Authorization: docs/guides/policies.md.
 policies:
@@ -104,7 +107,8 @@ policies:
   files: {}
   # ConfigMap of such files, to use instead.
   existingConfigMap: ""
-  # Roles of anonymous callers: unsigned commands, and requests without a token that reach the role api.
+  # Roles of anonymous callers: requests without a token that reach the role api, and unsigned commands on topics that
+  # are not trusted.
   anonymousRoles: []
 
 # Settings of the role identity: docs/guides/accounts.md.

@@ -195,7 +195,7 @@ func AsyncAPI(topics []Topics, outbound []apidoc.OutboundTopic, appComments map[
 func (d *Builder) addChannels(doc *asyncDocument, files *protofile.Files, topics Topics) {
 	typ := topics.Type
 	aboutCommands := "Commands to " + typ.Plural +
-		". Anyone who may write to the topic can publish them; `cqrs-auth` identifies the sender."
+		". Anyone who may write to the topic can publish them; `cqrs-auth` or the topic identifies the sender."
 	commands := doc.addChannel(typ.Name+".commands", topics.Commands, "receive", aboutCommands)
 	aboutEvents := "Events of " + typ.Plural + ". This topic is their event store."
 	events := doc.addChannel(typ.Name+".events", topics.Events, "send", aboutEvents)
@@ -377,7 +377,7 @@ func headerSchemas() map[string]*huma.Schema {
 					"The correlation ID, which is copied to the events and the outcome; at most 256 bytes."),
 				"ce_causationid": text("The ID of the command's cause; at most 256 bytes."),
 				"traceparent":    text("W3C trace context, which the events and the outcome continue."),
-				"cqrs-auth":      text("The sender, signed."),
+				"cqrs-auth":      text("The sender, signed. Omit it on a trusted topic."),
 				"cqrs-origin":    text("Set by reactors: the event with which their chain began."),
 				"cqrs-reactions": decimal("The number of consecutive reactors that led to this record."),
 				"cqrs-return": {
