@@ -7,7 +7,7 @@
 #   docker compose cp identity:/data/outbox .        # the mails that users get
 #
 # The console is at http://localhost:8080/console, the API's documentation at http://localhost:8080/docs.
-# GET /v1/baskets/loyalty queries the shop's own index in Elasticsearch.
+# GET /v1/order-lines/demand and GET /v1/baskets/loyalty query the shop's own indexes in Elasticsearch.
 
 x-role: &role
   image: ${CQRSFLOW_IMAGE:-cqrsflow:dev}

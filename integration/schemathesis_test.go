@@ -41,6 +41,7 @@ func TestSchemathesis(t *testing.T) {
 		})
 	}
 	awaitOK("the index is filled", "/v1/baskets/loyalty")
+	awaitOK("the index of events is filled", "/v1/order-lines/demand")
 
 	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)

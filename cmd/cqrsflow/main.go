@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/baskets"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/examples/shop/orderlines"
 	"github.com/cqrsflow/cqrsflow/extras/console"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/extras/otlp"
@@ -36,7 +37,8 @@ func main() {
 		console.Part(),
 		experiments.Part(),
 		compare.Part(revenue, orders),
-		elasticsearch.Part(baskets.Index),
+		elasticsearch.Part(orderlines.Index, baskets.Index),
+		cqrsflow.Query(orderlines.OverTime),
 		cqrsflow.Query(baskets.ByLoyalty),
 		replies.Part(),
 		otlp.Part(),

@@ -1,7 +1,7 @@
-// Package elasticsearch projects lists into Elasticsearch 8 or 9, or OpenSearch. It has two kinds of index:
+// Package elasticsearch projects events and states into Elasticsearch 8 or 9, or OpenSearch. It has two kinds of index:
 //
-//   - An [Index] has the application's own mapping and documents. Custom queries use it with [Search], and other
-//     programs through its alias.
+//   - An [Index] has the application's own mapping, and documents for events ([FromEvents]) or for the current states
+//     of streams ([From]). Custom queries use it with [Search], and other programs through its alias.
 //   - Each list with [cqrsflow.Search] gets a built-in index. Without this feature, or while that index is unavailable
 //     or lags behind, PostgreSQL runs the search and finds the same streams.
 //

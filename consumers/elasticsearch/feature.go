@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/mirror"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/indexing"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
@@ -45,9 +45,9 @@ func connect(settings *config.Settings) (*elastic.Client, error) {
 func isConfigured(settings *config.Settings) bool { return len(config.Of[Config](settings).URL) > 0 }
 
 // customIndexes returns the application's indexes.
-func customIndexes(p *program.Program, client *elastic.Client) (indexes []mirror.Index) {
+func customIndexes(p *program.Program, client *elastic.Client) (indexes []indexing.Index) {
 	for _, resolved := range p.Indexes {
-		index := resolved.Model.(mirror.Index)
+		index := resolved.Model.(indexing.Index)
 		index.Client = client
 		indexes = append(indexes, index)
 	}
@@ -60,22 +60,22 @@ type searcher struct {
 	client *elastic.Client
 	// db is the database of the read models.
 	db      pg.DB
-	indexes []mirror.Index
+	indexes []indexing.Index
 }
 
 func (s searcher) Search(rows *readstore.States) reads.States {
-	return mirror.NewStates(rows, s.client)
+	return indexing.NewStates(rows, s.client)
 }
 
 func (s searcher) Index(model readstore.Model, waiter *readstore.Waiter) reads.SearchIndex {
-	i := slices.IndexFunc(s.indexes, func(index mirror.Index) bool { return index.Name() == model.Name })
-	return mirror.NewQueried(s.db, s.indexes[i], model, waiter)
+	i := slices.IndexFunc(s.indexes, func(index indexing.Index) bool { return index.Name() == model.Name })
+	return indexing.NewQueried(s.db, s.indexes[i], model, waiter)
 }
 
 func (s searcher) Abandoned(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	return mirror.Abandoned(ctx, s.db, s.client)
+	return indexing.Abandoned(ctx, s.db, s.client)
 }
 
 func (s searcher) Refresh(ctx context.Context) error {
@@ -144,7 +144,7 @@ func open(ctx context.Context, prog *program.Program, env *process.Env) (program
 	extension.Sinks = map[string]consumerserver.Sink{}
 	for _, index := range indexes {
 		extension.Sinks[index.Name()] = func(store *postgres.Store, recorded *postgres.Versions) rebuild.Store {
-			return mirror.NewVersions(store, recorded, index, env.Log)
+			return indexing.NewVersions(store, recorded, index, env.Log)
 		}
 	}
 
@@ -174,7 +174,7 @@ func checkLayouts(ctx context.Context, prog *program.Program, settings *config.S
 	return nil
 }
 
-func isBuilt(ctx context.Context, settings *config.Settings, index mirror.Index) bool {
+func isBuilt(ctx context.Context, settings *config.Settings, index indexing.Index) bool {
 	store, err := consumerserver.OpenStore(ctx, settings, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return false
@@ -235,7 +235,7 @@ func describeAbandoned(ctx context.Context, settings *config.Settings, client *e
 	}
 	defer store.Close()
 
-	names, err := mirror.Abandoned(ctx, store.Pool(), client)
+	names, err := indexing.Abandoned(ctx, store.Pool(), client)
 	for _, name := range names {
 		notes = append(notes, "the database does not know the index "+name+", so no update or "+
 			"erasure reaches it; delete it, unless another installation uses it")
@@ -249,10 +249,10 @@ func describeAbandoned(ctx context.Context, settings *config.Settings, client *e
 }
 
 // allIndexes returns an index for each list that can be searched, and the application's indexes.
-func allIndexes(p *program.Program, client *elastic.Client) (indexes []mirror.Index) {
+func allIndexes(p *program.Program, client *elastic.Client) (indexes []indexing.Index) {
 	for _, list := range p.Lists {
 		if len(list.SearchFields) > 0 {
-			indexes = append(indexes, mirror.Index{List: list, Client: client})
+			indexes = append(indexes, indexing.Index{List: list, Client: client})
 		}
 	}
 
@@ -268,7 +268,7 @@ func consumersOf(p *program.Program, settings *config.Settings) (all []consumers
 	return all
 }
 
-func consumerOf(index mirror.Index, settings *config.Settings) consumerserver.Definition {
+func consumerOf(index indexing.Index, settings *config.Settings) consumerserver.Definition {
 	return consumerserver.Definition{
 		Projection: index.Projection(),
 		Kind:       consumerinfo.Index,

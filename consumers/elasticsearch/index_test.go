@@ -35,7 +35,10 @@ func TestMistakesInAnIndexAreNamed(t *testing.T) {
 		"the plural of order":   func(x *index) { x.Name = "orders" },
 		"has this one":          func(x *index) { x.Name = "daily_sales" },
 		"only built-in indexes": func(x *index) { x.Name = "my_search" },
-		"it has no Documents":   func(x *index) { x.Documents = elasticsearch.Documents{} },
+		"pass a function": func(x *index) {
+			x.Documents = elasticsearch.From[*orderv1.OrderState, *orderv1.OrderState](order.Aggregate, nil)
+		},
+		"it has no Documents": func(x *index) { x.Documents = elasticsearch.Documents{} },
 
 		"not JSON: line 2":            defined("{\n,}"),
 		`unknown field "mapping"`:     defined(`{"mapping": {}}`),

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/mirror"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/indexing"
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -25,7 +25,7 @@ type Result[D any] struct {
 
 // Hit is a document that matches a search.
 type Hit[D any] struct {
-	// ID is the ID of the stream, without its tenant.
+	// ID is the ID of the stream, without its tenant. In an index of events, several hits can have the same ID.
 	ID       event.StreamID
 	Document D
 	// Score is 0 if the search is sorted by fields.
@@ -55,7 +55,7 @@ func Search[D any](ctx context.Context, body any) (Result[D], error) {
 		return Result[D]{}, fmt.Errorf("elasticsearch.Search: encode the body: %w", err)
 	}
 
-	raw, err := mirror.Search(ctx, request)
+	raw, err := indexing.Search(ctx, request)
 	if err != nil {
 		return Result[D]{}, fmt.Errorf("elasticsearch.Search: %w", err)
 	}
@@ -68,7 +68,7 @@ func Search[D any](ctx context.Context, body any) (Result[D], error) {
 	result := Result[D]{Total: response.Hits.Total.Value, Aggregations: response.Aggregations, Raw: raw}
 	for _, hit := range response.Hits.Hits {
 		result.Hits = append(result.Hits, Hit[D]{
-			ID:        hit.Key.In("").Stream,
+			ID:        indexing.StreamOf(hit.ID),
 			Document:  hit.Source,
 			Score:     hit.Score,
 			Sort:      hit.Sort,
@@ -83,9 +83,9 @@ type searchResponse[D any] struct {
 	Hits struct {
 		Total struct{ Value int64 }
 		Hits  []struct {
-			Key       event.StreamKey `json:"_id"`
-			Source    D               `json:"_source"`
-			Score     float64         `json:"_score"`
+			ID        string  `json:"_id"`
+			Source    D       `json:"_source"`
+			Score     float64 `json:"_score"`
 			Sort      []json.RawMessage
 			Highlight map[string][]string
 		}

@@ -150,7 +150,8 @@ func (a *attempt) whyBehind(
 	}
 
 	for _, version := range versions {
-		if version.State != operator.VersionActive && version.State != operator.VersionBuilding {
+		isUpdated := version.State == operator.VersionActive || version.State == operator.VersionBuilding
+		if !isUpdated || lacksPersonalData(projection, version.SchemaVersion) {
 			continue
 		}
 
@@ -170,6 +171,12 @@ func (a *attempt) whyBehind(
 	}
 
 	return ""
+}
+
+// lacksPersonalData reports whether a version of a read model has never received personal fields, as is the case for an
+// index of events. Nothing is known about the versions of other releases.
+func lacksPersonalData(projection *consumerserver.Versioned, schemaVersion int) bool {
+	return projection.Runner.WithoutPersonalData && schemaVersion == projection.SchemaVersion
 }
 
 // hasPassed reports whether checkpoints are after the given offsets, in all logs that a projection reads.
@@ -242,7 +249,7 @@ func (s service) isReadModel(name string) bool {
 var unfinishedStates = []jobs.State{jobs.Waiting, jobs.Blocked, jobs.Dead}
 
 // currentDeadLetters returns the dead letters of the program's consumers of events, except those of retired versions,
-// which nobody can retry.
+// which nobody can retry, and of versions without personal data.
 func (s service) currentDeadLetters(ctx context.Context) ([]jobs.Job, error) {
 	kinds := map[string]consumerinfo.Kind{}
 	for _, consumer := range s.Consumers.Consumers {
@@ -273,7 +280,10 @@ func (s service) currentDeadLetters(ctx context.Context) ([]jobs.Job, error) {
 	}
 	current := map[version]bool{}
 	for _, p := range progress {
-		current[version{consumer: p.Consumer, number: p.Version}] = true
+		model, err := s.Consumers.ReadModel(p.Consumer)
+		if err == nil && !lacksPersonalData(model, p.SchemaVersion) {
+			current[version{consumer: p.Consumer, number: p.Version}] = true
+		}
 	}
 
 	return slices.DeleteFunc(letters, func(letter jobs.Job) bool {

@@ -146,6 +146,8 @@ func versionRemainder(
 			"Elasticsearch if it has any.", name)
 	case !consumer.Kind.IsReadModel():
 		return Remainder{}, false // a subscriber has no rows
+	case consumer.WithoutPersonalData && version.SchemaVersion == consumer.Model.SchemaVersion():
+		return Remainder{}, false
 	case consumer.Off:
 		return describe("is turned off, and keeps the data until it is turned on again or its index is deleted.")
 	case isUnused && dropAt.Before(now):

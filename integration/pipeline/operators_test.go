@@ -26,7 +26,9 @@ func (s system) guestsFound(t *testing.T, params string, headers ...string) stri
 func TestIndexesSurviveOperators(t *testing.T) {
 	s := newSystem(t)
 	s.Serve(t, allRoles).AwaitReady(t)
-	both := func() string { return s.activeIndex(t, "stays") + "," + s.activeIndex(t, "guests_search") }
+	all := func() string {
+		return s.activeIndex(t, "stays") + "," + s.activeIndex(t, "guests_search") + "," + s.activeIndex(t, "ledger")
+	}
 	add := func(t *testing.T, id string) (after string) {
 		s.book(t, id, id, 5)
 		return s.register(t, id, "printer", "open")
@@ -35,24 +37,27 @@ func TestIndexesSurviveOperators(t *testing.T) {
 	s.awaitAgreement(t)
 
 	t.Run("a full disk", func(t *testing.T) {
-		s.elasticsearch(t, http.MethodPut, "/"+both()+"/_settings", `{"index.blocks.read_only_allow_delete": true}`)
+		s.elasticsearch(t, http.MethodPut, "/"+all()+"/_settings", `{"index.blocks.read_only_allow_delete": true}`)
 		after := s.register(t, "a", "printer", "closed")
 
 		assert.Equal(t, `["a"]`, s.guestsFound(t, "q=printer&country=closed", after))
 		assert.Equal(t, `[]`, s.guestsFound(t, "q=printer&country=open"))
 		assert.Equal(t, `["a"]`, s.guestsFound(t, "q=printer&country=closed"))
-		poll.Until(t, "the custom query has the reason", func() bool {
-			response := s.get(t, "/v1/stays")
-			return response.Status == http.StatusServiceUnavailable &&
-				strings.Contains(response.String(), "does not accept changes")
-		})
+		for _, path := range []string{"/v1/stays", "/v1/ledger"} {
+			poll.Until(t, path+" has the reason", func() bool {
+				response := s.get(t, path)
+				return response.Status == http.StatusServiceUnavailable &&
+					strings.Contains(response.String(), "does not accept changes")
+			})
+		}
 
-		s.elasticsearch(t, http.MethodPut, "/"+both()+"/_settings", `{"index.blocks.read_only_allow_delete": null}`)
+		s.elasticsearch(t, http.MethodPut, "/"+all()+"/_settings", `{"index.blocks.read_only_allow_delete": null}`)
 		assert.Equal(t, "closed", s.awaitAgreement(t)["acme/a"].Country)
+		assert.Equal(t, http.StatusOK, s.get(t, "/v1/ledger").Status)
 	})
 
 	t.Run("a closed index", func(t *testing.T) {
-		indexes := both()
+		indexes := all()
 		s.elasticsearch(t, http.MethodPost, "/"+indexes+"/_close", "")
 		assert.Equal(t, `["a"]`, s.guestsFound(t, "q=printer"))
 		assert.Equal(t, http.StatusServiceUnavailable, s.get(t, "/v1/stays").Status)
@@ -60,20 +65,20 @@ func TestIndexesSurviveOperators(t *testing.T) {
 
 		s.elasticsearch(t, http.MethodPost, "/"+indexes+"/_open", "")
 		assert.Contains(t, s.awaitAgreement(t), "acme/b")
-		assert.Equal(t, indexes, both(), "the indexes are kept")
+		assert.Equal(t, indexes, all(), "the indexes are kept")
 	})
 
 	t.Run("a setting that rejects every document", func(t *testing.T) {
-		s.elasticsearch(t, http.MethodPut, "/"+both()+"/_settings", `{"index.default_pipeline": "missing"}`)
+		s.elasticsearch(t, http.MethodPut, "/"+all()+"/_settings", `{"index.default_pipeline": "missing"}`)
 		add(t, "c")
 		poll.Until(t, "a write fails", func() bool { return s.get(t, "/v1/stays").Status != http.StatusOK })
 
-		s.elasticsearch(t, http.MethodPut, "/"+both()+"/_settings", `{"index.default_pipeline": null}`)
+		s.elasticsearch(t, http.MethodPut, "/"+all()+"/_settings", `{"index.default_pipeline": null}`)
 		assert.Contains(t, s.awaitAgreement(t), "acme/c")
 	})
 
 	t.Run("removed aliases", func(t *testing.T) {
-		s.elasticsearch(t, http.MethodDelete, "/"+both()+"/_alias/*", "")
+		s.elasticsearch(t, http.MethodDelete, "/"+all()+"/_alias/*", "")
 		add(t, "d")
 		assert.Contains(t, s.awaitAgreement(t), "acme/d")
 	})
@@ -89,7 +94,7 @@ func TestIndexesSurviveOperators(t *testing.T) {
 			`{"rename_pattern": "(.+)", "rename_replacement": "copy-$1"}`)
 		require.ErrorContains(t, err, "more than one write index", "a copy must not get the aliases")
 
-		s.elasticsearch(t, http.MethodPost, "/"+both()+"/_close", "")
+		s.elasticsearch(t, http.MethodPost, "/"+all()+"/_close", "")
 		s.elasticsearch(t, http.MethodPost, "/_snapshot/~/old/_restore"+wait, "")
 		assert.Contains(t, s.awaitAgreement(t), "acme/e")
 		assert.Contains(t, s.guestsFound(t, "q=printer"), `"e"`)
@@ -97,6 +102,10 @@ func TestIndexesSurviveOperators(t *testing.T) {
 
 	t.Run("lost writes, as after a disk was restored", func(t *testing.T) {
 		s.elasticsearch(t, http.MethodPost, "/"+s.activeIndex(t, "stays")+"/_bulk", `{"delete": {"_id": "acme/e"}}
+			{"delete": {"_id": "checkpoint booking 0"}}
+			{"delete": {"_id": "checkpoint booking 1"}}`+"\n")
+		s.elasticsearch(t, http.MethodPost, "/"+s.activeIndex(t, "ledger")+"/_bulk",
+			`{"delete": {"_id": "acme/booking/e@1.0"}}
 			{"delete": {"_id": "checkpoint booking 0"}}
 			{"delete": {"_id": "checkpoint booking 1"}}`+"\n")
 		assert.Contains(t, s.awaitAgreement(t), "acme/e")

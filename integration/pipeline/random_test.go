@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -39,7 +40,8 @@ func (s system) sendRandom(t *testing.T, random *rand.Rand, count int) {
 			body = fmt.Sprintf(`"name": "%s%d", "country": "c%d"`, tenant, random.Int(), n)
 		default:
 			path = booking + "/book"
-			body = fmt.Sprintf(`"guestId": %q, "priceCents": %d`, guest, random.IntN(8))
+			body = fmt.Sprintf(`"guestId": %q, "priceCents": %d, "contact": {"name": "%s%d"}`,
+				guest, random.IntN(8), tenant, n)
 		}
 
 		response := s.Do(t, http.MethodPost, "/v1/"+path, "{"+body+"}", "Cqrs-Tenant: "+tenant)
@@ -86,13 +88,28 @@ func TestDocumentsEqualTheirRowsAfterFaults(t *testing.T) {
 	faults()
 	s.awaitAgreement(t)
 	before := s.activeIndex(t, "stays")
+	formerLedger := s.activeIndex(t, "ledger")
 
 	rebuilding := harness.Start(t, "rebuild", s.Settings, "projection", "rebuild", "guests")
+	rebuildingLedger := harness.Start(t, "rebuild of events", s.Settings, "projection", "rebuild", "ledger")
 	faults()
 	require.Zero(t, rebuilding.Exit(t))
+	require.Zero(t, rebuildingLedger.Exit(t))
 	documents := s.awaitAgreement(t)
 	assert.Greater(t, len(documents), 20)
 	assert.NotEqual(t, before, s.activeIndex(t, "stays"), "the rebuild of a joined list rebuilds the index")
+
+	assert.NotEqual(t, formerLedger, s.activeIndex(t, "ledger"))
+
+	t.Run("a search for events shows no other tenant and no personal value", func(t *testing.T) {
+		const everything = `{"size": 1000, "aggs": {"owners": {"terms": {"field": "owner"}}},
+			"query": {"bool": {"should": [{"match_all": {}}, {"term": {"owner": "zenith"}}]}}}`
+		found := s.get(t, harness.Query("/v1/ledger", "body", everything)).String()
+		assert.Greater(t, strings.Count(found, "acme/booking/"), 20)
+		assert.Contains(t, found, "acme/guest/")
+		assert.NotContains(t, found, "zenith")
+		assert.NotRegexp(t, `acme\d`, found)
+	})
 
 	t.Run("a search shows only its tenant", func(t *testing.T) {
 		const everything = `{"size": 1000, "aggs": {"names": {"terms": {"field": "guest", "size": 1000}}},

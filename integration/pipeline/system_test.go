@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,11 +42,13 @@ func keyOf(id string) string {
 	return id + ":" + base64.StdEncoding.EncodeToString(sum[:])
 }
 
+func keySettings() []string {
+	return []string{"CQRSFLOW_PERSONAL_DATA_KEYS=" + keyOf("wrap"), "CQRSFLOW_PRINCIPAL_KEYS=" + keyOf("sign")}
+}
+
 func newSystem(t *testing.T, settings ...string) system {
 	t.Parallel()
-	settings = append(settings, "CQRSFLOW_PERSONAL_DATA_KEYS="+keyOf("wrap"), "CQRSFLOW_PRINCIPAL_KEYS="+keyOf("sign"),
-		"CQRSFLOW_PARTITIONS=2")
-	return system{harness.OnContainers(t, settings...)}
+	return system{harness.OnContainers(t, slices.Concat(settings, keySettings(), []string{"CQRSFLOW_PARTITIONS=2"})...)}
 }
 
 // send sends a command of the tenant "acme" that must be accepted, and returns the header that waits for it.
@@ -73,7 +76,7 @@ func (s system) get(t *testing.T, path string, headers ...string) harness.Respon
 }
 
 // tryElasticsearch sends a request, in whose path and body ~ stands for the system's prefix.
-func (s system) tryElasticsearch(t *testing.T, method, path, body string) (harness.Response, error) {
+func (s system) tryElasticsearch(t testing.TB, method, path, body string) (harness.Response, error) {
 	expand := strings.NewReplacer("~", s.Prefix).Replace
 	response, err := harness.Request(t.Context(), method, s.Servers.Elasticsearch+expand(path), expand(body))
 	if err == nil && response.Status >= http.StatusMultipleChoices {
@@ -83,7 +86,7 @@ func (s system) tryElasticsearch(t *testing.T, method, path, body string) (harne
 	return response, err
 }
 
-func (s system) elasticsearch(t *testing.T, method, path, body string) harness.Response {
+func (s system) elasticsearch(t testing.TB, method, path, body string) harness.Response {
 	t.Helper()
 	response, err := s.tryElasticsearch(t, method, path, body)
 	require.NoError(t, err)
@@ -142,7 +145,8 @@ const staysSQL = `SELECT json_object_agg(b.tenant || '/' || b.id, json_build_obj
 	LEFT JOIN profiles p ON p.id = b.guest_id
 	WHERE (b.state->>'priceCents')::int <> 0`
 
-// awaitAgreement waits until no consumer has work or dead letters, and both indexes agree with the rows.
+// awaitAgreement waits until no consumer has work or dead letters, the indexes of states agree with the rows, and the
+// index of events agrees with the log.
 func (s system) awaitAgreement(t *testing.T) map[string]stay {
 	t.Helper()
 	var want map[string]stay
@@ -168,10 +172,11 @@ func (s system) awaitAgreement(t *testing.T) map[string]stay {
 
 		return nil
 	})
+	s.awaitLedger(t)
 	return want
 }
 
-func (s system) consumers(t *testing.T, name ...string) (all []operator.ConsumerStatus) {
+func (s system) consumers(t testing.TB, name ...string) (all []operator.ConsumerStatus) {
 	t.Helper()
 	result := s.Must(t, append([]string{"consumer", "list", "--json"}, name...)...)
 	require.NoError(t, json.Unmarshal([]byte(result.Stdout), &all))

@@ -133,11 +133,12 @@ type Retained interface {
 	Inherit(ctx context.Context, tx pgx.Tx, previousSchema string) error
 }
 
-// Mirror is a ReadModel that is built from the rows of other read models, as a search index is. When another version of
-// a source becomes active, a new version of the mirror is requested.
-type Mirror interface {
+// SearchIndex is a ReadModel whose documents are in a search server. An index that is built from the rows of other read
+// models is their mirror. When another version of such a source becomes active, a new version of the mirror is
+// requested.
+type SearchIndex interface {
 	ReadModel
-	// Sources returns the names of these read models.
+	// Sources returns the names of these read models. The result is empty, but not nil, for an index of events.
 	Sources() []string
 	// OwnSchemaVersion returns the schema version minus the sum of the sources' schema versions.
 	OwnSchemaVersion() int

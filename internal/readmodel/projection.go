@@ -18,4 +18,6 @@ type Projection struct {
 	Sources      []Source
 	Raw          bool
 	Coalesces    bool
+
+	WithoutPersonalData bool
 }

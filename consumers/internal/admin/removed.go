@@ -113,7 +113,7 @@ func removedKind(version postgres.StoredVersion) consumerinfo.Kind {
 	switch {
 	case version.IsSubscriber:
 		return consumerinfo.Subscriber
-	case version.IsMirror:
+	case version.IsSearchIndex:
 		return consumerinfo.Index
 	}
 

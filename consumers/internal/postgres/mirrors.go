@@ -10,10 +10,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
-// recordSources records the sources of a version of a readmodel.Mirror. They are stored, because the process that
+// recordSources records the sources of a version of a readmodel.SearchIndex. They are stored, because the process that
 // switches a source may belong to a release that lacks the mirror.
 func (v *Versions) recordSources(ctx context.Context, version int) error {
-	mirror, ok := v.model.(readmodel.Mirror)
+	mirror, ok := v.model.(readmodel.SearchIndex)
 	if !ok {
 		return nil
 	}
@@ -24,7 +24,7 @@ func (v *Versions) recordSources(ctx context.Context, version int) error {
 	return v.wrapError("record the sources", err)
 }
 
-// renewMirrors requests a new version of each readmodel.Mirror of this read model.
+// renewMirrors requests a new version of each search index that mirrors this read model.
 func (v *Versions) renewMirrors(ctx context.Context, tx pgx.Tx, newVersion int) error {
 	// Two sources of a mirror can switch at the same time. The lock needs its own statement, because a statement that
 	// has waited for a lock does not see the versions that the other switch has committed.

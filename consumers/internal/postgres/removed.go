@@ -19,8 +19,8 @@ type StoredVersion struct {
 	Withdrawn bool
 	// IsSubscriber reports whether the version has no tables of its own.
 	IsSubscriber bool
-	// IsMirror reports whether the version belongs to a readmodel.Mirror.
-	IsMirror bool
+	// IsSearchIndex reports whether the version belongs to a readmodel.SearchIndex.
+	IsSearchIndex bool
 }
 
 // OtherVersions returns the versions of all projections whose names are not in known, ordered by name and number.
@@ -29,7 +29,7 @@ func (s *Store) OtherVersions(ctx context.Context, known []string) ([]StoredVers
 		`SELECT consumer, version, state, withdrawn, NOT EXISTS (
 				SELECT FROM pg_tables WHERE schemaname = format('%s_v%s', $2::text || consumer, version)
 					AND tablename <> 'migrations'),
-			sources <> '{}'
+			own_schema_version IS NOT NULL
 		FROM {meta}.versions JOIN {meta}.consumers USING (consumer)
 		WHERE consumer <> ALL($1) ORDER BY 1, 2`, append([]string{}, known...), s.Of(""))
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[StoredVersion])

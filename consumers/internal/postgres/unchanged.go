@@ -55,9 +55,10 @@ func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, model readm
 			continue
 		}
 
-		if _, isIndex := model.(readmodel.Mirror); isIndex && !strings.HasSuffix(model.Name(), readmodel.MirrorSuffix) {
-			return fmt.Errorf("%w: the index %s was built with another Definition or other joins than this program "+
-				"has; raise its Version to rebuild it", event.ErrConfig, model.Name())
+		if _, isIndex := model.(readmodel.SearchIndex); isIndex && !strings.HasSuffix(model.Name(), readmodel.MirrorSuffix) {
+			return fmt.Errorf("%w: the index %s was built with another Definition, other joins, other event types or "+
+				"other personal fields than this program has; raise its Version to rebuild it",
+				event.ErrConfig, model.Name())
 		}
 
 		if hasDeclaration {

@@ -90,8 +90,8 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 		var isBuilding bool
 		version, isBuilding = rebuild.Of(versions, operator.VersionBuilding)
 		// After a rollback, the version that a source has requested of a mirror may belong to no release.
-		_, isMirror := v.model.(readmodel.Mirror)
-		if isBuilding && (!isMirror || version.SchemaVersion == v.model.SchemaVersion()) {
+		_, isIndex := v.model.(readmodel.SearchIndex)
+		if isBuilding && (!isIndex || version.SchemaVersion == v.model.SchemaVersion()) {
 			return nil
 		}
 

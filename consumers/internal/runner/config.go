@@ -50,7 +50,11 @@ type Config struct {
 	// Raw leaves bodies undecoded (event.Recorded.Body is nil), for a store that keeps the bytes. Event types that are
 	// not registered are then accepted, too.
 	Raw bool
-	// Cipher decrypts the personal fields of events, unless Raw is set. It is nil in a program without personal data.
+	// WithoutPersonalData leaves all personal fields of the decoded events empty, and removes event.Envelope.Data. The
+	// sink then has nothing to erase, and the runner needs no keys.
+	WithoutPersonalData bool
+	// Cipher decrypts the personal fields of events, unless Raw or WithoutPersonalData is set. It is nil in a program
+	// without personal data.
 	Cipher personal.Cipher
 	// Purpose is personal.ForEffects for a subscriber.
 	Purpose personal.Purpose

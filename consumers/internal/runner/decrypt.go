@@ -24,7 +24,7 @@ type clearBody struct {
 // a pause, as after a failure of the sink.
 func (l *lane) decrypt(workers []*worker, recordsOf func(i int) []*kgo.Record) (waiting []*worker) {
 	cfg := &l.runner.cfg
-	if cfg.Cipher == nil || cfg.Raw {
+	if cfg.Cipher == nil || cfg.Raw || cfg.WithoutPersonalData {
 		return nil
 	}
 

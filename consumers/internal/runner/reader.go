@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -13,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // verdict determines what a batch does with a record.
@@ -38,6 +40,8 @@ type reader struct {
 	aggregate *aggregates.Type
 	// raw is Config.Raw.
 	raw bool
+	// withoutPersonalData is Config.WithoutPersonalData.
+	withoutPersonalData bool
 	// canDecrypt is true if the runner has a cipher. clearBodies contains the decrypted bodies of the next batch's
 	// events, by offset (see lane.decrypt).
 	canDecrypt  bool
@@ -61,6 +65,7 @@ func newReader(cfg *Config, p readmodel.Partition) *reader {
 		wantsOutcome: cfg.WantsOutcome, registered: map[string]bool{},
 	}
 	r.canDecrypt = cfg.Cipher != nil
+	r.withoutPersonalData = cfg.WithoutPersonalData
 	for _, typ := range aggregate.Events {
 		r.registered[typ] = true
 	}
@@ -127,7 +132,7 @@ func (r *reader) wantsRecord(rec *kgo.Record) bool {
 
 // lacksCipherFor reports whether the body of an event has to be decrypted, but the program cannot do that.
 func (r *reader) lacksCipherFor(body []byte) bool {
-	return !r.raw && !r.canDecrypt && personal.IsEncrypted(body)
+	return !r.raw && !r.withoutPersonalData && !r.canDecrypt && personal.IsEncrypted(body)
 }
 
 // verdictForType returns the verdict for an event type. An unknown type is never skipped: the release that has written
@@ -149,6 +154,10 @@ func (r *reader) decodeBody(e *event.Recorded) error {
 		return nil
 	}
 
+	if r.withoutPersonalData {
+		return r.decodeWithoutPersonalData(e)
+	}
+
 	if body, decrypted := r.clearBodies[e.Offset]; decrypted {
 		e.Data = body.data
 		e.Erased = body.erased
@@ -160,6 +169,24 @@ func (r *reader) decodeBody(e *event.Recorded) error {
 	}
 
 	e.Body = body
+	return nil
+}
+
+// decodeWithoutPersonalData decodes the event's body, and leaves its personal fields empty.
+func (r *reader) decodeWithoutPersonalData(e *event.Recorded) error {
+	e.Data = personal.WithoutEncrypted(e.Data)
+	body, err := r.aggregate.DecodeEvent(&e.Envelope)
+	if err != nil {
+		return err
+	}
+
+	// An event from the time before a field became personal contains that field as clear text.
+	if message, ok := body.(proto.Message); ok && r.aggregate.Personal {
+		personal.Clear(message, &cqrsflowv1.Forgotten{AllSubjects: true})
+	}
+
+	e.Body = body
+	e.Data = nil
 	return nil
 }
 

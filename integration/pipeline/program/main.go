@@ -1,5 +1,5 @@
-// Command program is a hotel with tenants, personal data, replies, and an index with two joins. STAYS_VERSION and
-// STAYS_PRICE_TYPE change the definition of that index.
+// Command program is a hotel with tenants, personal data, replies, an index of events, and an index of states with
+// two joins. STAYS_VERSION and STAYS_PRICE_TYPE change the definition of the index of states.
 package main
 
 import (
@@ -39,7 +39,7 @@ var guests = decider.New[*hotelv1.Guest]("guest", decider.Boundary("reception"),
 // bookings can move to another guest. Anonymize deletes the booking.
 var bookings = decider.New[*hotelv1.Booking]("booking", decider.Deletable(),
 	decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
-		return decider.Events{&hotelv1.Booked{GuestId: cmd.GuestId, PriceCents: cmd.PriceCents}}, nil
+		return decider.Events{&hotelv1.Booked{GuestId: cmd.GuestId, Contact: cmd.Contact, PriceCents: cmd.PriceCents}}, nil
 	}),
 	decider.Handle(func(decider.CommandInfo, *hotelv1.Booking, *hotelv1.Anonymize) (decider.Events, error) {
 		return decider.Events{decider.Delete()}, nil
@@ -97,15 +97,17 @@ func stayOf(source *elasticsearch.Source, booking *hotelv1.Booking) any {
 	return stay
 }
 
-// anySearch passes a search on, as a careless application might.
-var anySearch = query.Spec[string]{
-	Path:   "/v1/stays",
-	Model:  "stays",
-	Params: map[string]string{"body": "The search."},
-	Handle: func(ctx context.Context, r *query.Request) (string, error) {
-		result, err := elasticsearch.Search[any](ctx, json.RawMessage(cmp.Or(r.Params.Get("body"), "{}")))
-		return string(result.Raw), err
-	},
+// anySearch returns a query that passes a search on to an index, as a careless application might.
+func anySearch(index string) cqrsflow.Part {
+	return cqrsflow.Query(query.Spec[string]{
+		Path:   "/v1/" + index,
+		Model:  index,
+		Params: map[string]string{"body": "The search."},
+		Handle: func(ctx context.Context, r *query.Request) (string, error) {
+			result, err := elasticsearch.Search[any](ctx, json.RawMessage(cmp.Or(r.Params.Get("body"), "{}")))
+			return string(result.Raw), err
+		},
+	})
 }
 
 const definition = `{"settings": {"number_of_shards": 2, "gc_deletes": "0s", "refresh_interval": -1},
@@ -126,9 +128,9 @@ func main() {
 		Definition: fmt.Sprintf(definition, cmp.Or(os.Getenv("STAYS_PRICE_TYPE"), "long")),
 		Documents:  elasticsearch.From(bookings, stayOf, guestOf, profileOf),
 	}
-	indexes := []cqrsflow.Part{elasticsearch.Part(stays), cqrsflow.Query(anySearch)}
+	indexes := []cqrsflow.Part{elasticsearch.Part(ledger, stays), anySearch("stays")}
 	if os.Getenv("STAYS_VERSION") == "none" {
-		indexes = []cqrsflow.Part{elasticsearch.Part()}
+		indexes = []cqrsflow.Part{elasticsearch.Part(ledger)}
 	}
 
 	cli.Main(append(indexes,
@@ -136,6 +138,7 @@ func main() {
 		cqrsflow.Aggregate(guests, cqrsflow.List("country"), cqrsflow.Search("name"), listVersion),
 		cqrsflow.Aggregate(bookings, cqrsflow.List("guest_id"), listVersion),
 		cqrsflow.Aggregate(profiles, cqrsflow.List()),
+		anySearch("ledger"),
 		reactor.Part(echo),
 		personaldata.Part(),
 		replies.Part(),

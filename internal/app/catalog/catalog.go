@@ -63,7 +63,7 @@ func (c *Catalog) modelsOf(projections []readmodel.Projection) []readstore.Model
 	var out []readstore.Model
 	for _, p := range projections {
 		m := readstore.Model{Name: p.Model.Name(), Tenanted: aggregates.HasTenants(c.Logs, p.Aggregates)}
-		_, m.IsIndex = p.Model.(readmodel.Mirror)
+		_, m.IsIndex = p.Model.(readmodel.SearchIndex)
 
 		for _, name := range p.Aggregates {
 			m.Aggregates = append(m.Aggregates, aggregates.LogOf(c.Logs, name).Name)

@@ -47,8 +47,9 @@ type Entry struct {
 	Prepare    *preparer.Func
 	Route      *routeapi.Route
 	Worker     *Worker
-	// Indexes contains a function for each custom search index, which connects the index to the program's lists.
-	Indexes []func([]*listing.List) (readmodel.Projection, error)
+	// Indexes contains a function for each custom search index, which connects the index to the program's aggregate
+	// types and lists.
+	Indexes []func([]*aggregates.Type, []*listing.List) (readmodel.Projection, error)
 	// Removed contains the names of parts that earlier releases had.
 	Removed []string
 	// Tenants turns on multi-tenancy for all aggregate types, except those that are declared with decider.Shared.

@@ -226,7 +226,7 @@ func (r *resolver) checkNoPlural(name string) error {
 // addIndexes checks and adds the entry's custom search indexes.
 func (r *resolver) addIndexes(entry Entry) error {
 	for _, connect := range entry.Indexes {
-		index, err := connect(r.catalog.Lists)
+		index, err := connect(r.catalog.Types, r.catalog.Lists)
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -17,6 +19,22 @@ const EncryptedPrefix = "\xfa\xff\xff\xff\x0f"
 // IsEncrypted reports whether the body of an event has encrypted fields.
 func IsEncrypted(body []byte) bool {
 	return len(body) >= len(EncryptedPrefix) && string(body[:len(EncryptedPrefix)]) == EncryptedPrefix
+}
+
+// WithoutEncrypted returns the part of an event's body that is not encrypted, which is the event without its personal
+// fields. The result shares the memory of body. A body that is not encrypted, or is damaged, is returned unchanged.
+func WithoutEncrypted(body []byte) []byte {
+	if !IsEncrypted(body) {
+		return body
+	}
+
+	fields := body[len(EncryptedPrefix):]
+	_, size := protowire.ConsumeBytes(fields)
+	if size < 0 {
+		return body
+	}
+
+	return fields[size:]
 }
 
 // Key is a new data key. It encrypts the fields of one subject in one event, and is never used again.

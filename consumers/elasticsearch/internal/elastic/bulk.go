@@ -20,7 +20,7 @@ type Bulk struct {
 
 // Item identifies a document of a bulk request.
 type Item struct {
-	ID      event.StreamKey
+	ID      string
 	Version int64
 
 	start, end int // the position of the document in the body
@@ -31,9 +31,9 @@ func (b *Bulk) Bytes() int { return len(b.buf) }
 
 // Add appends a copy of a document to the request. The document replaces an indexed document of the same or an older
 // version.
-func (b *Bulk) Add(id event.StreamKey, version int64, document []byte) {
+func (b *Bulk) Add(id string, version int64, document []byte) {
 	b.buf = append(b.buf, `{"index":{"_id":"`...)
-	b.buf = append(b.buf, id...) // a stream ID needs no escaping
+	b.buf = append(b.buf, id...) // the IDs of streams, tenants and aggregate types need no escaping
 	b.buf = append(b.buf, `","version":`...)
 	b.buf = strconv.AppendInt(b.buf, version, 10)
 	b.buf = append(b.buf, `,"version_type":"external_gte"}}`+"\n"...)

@@ -16,7 +16,7 @@ import (
 )
 
 // Definition is the version of the mapping and the document format. Raise it when they change, to rebuild the indexes.
-const Definition = 8
+const Definition = 9
 
 // object is a JSON object in a request.
 type object = map[string]any

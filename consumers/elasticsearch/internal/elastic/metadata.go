@@ -22,6 +22,8 @@ type Metadata struct {
 	Tenant string         `json:"tenant,omitempty"`
 	// Joined contains the addresses of the streams whose views the document may contain.
 	Joined []string `json:"joined,omitempty"`
+	// Stream is the address of the stream whose event the document describes. It is empty in an index of states.
+	Stream string `json:"stream,omitempty"`
 }
 
 var (
@@ -29,6 +31,7 @@ var (
 		"id":       object{"type": "keyword"},
 		"tenant":   object{"type": "keyword"},
 		"joined":   object{"type": "keyword"},
+		"stream":   object{"type": "keyword"},
 		"hidden":   object{"type": "boolean"},
 		"rejected": object{"type": "boolean"},
 	}}
@@ -86,6 +89,10 @@ func (m Metadata) appendJSON(buf []byte) []byte {
 	buf = gjson.AppendJSONString(appendKey(buf, "id"), string(m.ID))
 	if m.Tenant != "" {
 		buf = gjson.AppendJSONString(appendKey(buf, "tenant"), m.Tenant)
+	}
+
+	if m.Stream != "" {
+		buf = gjson.AppendJSONString(appendKey(buf, "stream"), m.Stream)
 	}
 
 	if len(m.Joined) > 0 {

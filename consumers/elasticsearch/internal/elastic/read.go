@@ -23,7 +23,7 @@ type Stored struct {
 }
 
 // Get returns an element for each ID. It also finds documents that searches do not see yet.
-func (c *Client) Get(ctx context.Context, index string, ids ...event.StreamKey) ([]Stored, error) {
+func (c *Client) Get(ctx context.Context, index string, ids ...string) ([]Stored, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
@@ -49,7 +49,7 @@ func (c *Client) Get(ctx context.Context, index string, ids ...event.StreamKey) 
 
 // DeleteIfOlder deletes a document unless it has at least a version, and reports whether it was older or missing. The
 // answer comes from the primary shard, whereas Get can read an outdated replica.
-func (c *Client) DeleteIfOlder(ctx context.Context, index string, id event.StreamKey, version int64) (bool, error) {
+func (c *Client) DeleteIfOlder(ctx context.Context, index string, id string, version int64) (bool, error) {
 	var response struct{ Items []struct{ Delete Failure } }
 	action := object{"delete": object{"_id": id, "version": version, "version_type": "external"}}
 	body := io.MultiReader(jsonBody(action), strings.NewReader("\n"))
@@ -61,19 +61,22 @@ func (c *Client) DeleteIfOlder(ctx context.Context, index string, id event.Strea
 }
 
 // ScanJoining is like Scan, but finds only the documents whose Metadata.Joined contains one of the addresses.
-func (c *Client) ScanJoining(
-	ctx context.Context, index string, addresses []string, visit func([]event.StreamKey) error,
-) error {
+func (c *Client) ScanJoining(ctx context.Context, index string, addresses []string, visit func([]string) error) error {
 	return c.scan(ctx, index, object{"terms": object{metadataField + ".joined": addresses}}, visit)
 }
 
+// ScanStreams is like Scan, but finds only the documents whose Metadata.Stream is one of the addresses.
+func (c *Client) ScanStreams(ctx context.Context, index string, addresses []string, visit func([]string) error) error {
+	return c.scan(ctx, index, object{"terms": object{metadataField + ".stream": addresses}}, visit)
+}
+
 // Scan refreshes an index, and calls visit with the IDs of all documents except tombstones, in pages.
-func (c *Client) Scan(ctx context.Context, index string, visit func([]event.StreamKey) error) error {
+func (c *Client) Scan(ctx context.Context, index string, visit func([]string) error) error {
 	return c.scan(ctx, index, visibleDocuments, visit)
 }
 
 // scan uses a scroll, because Elasticsearch and OpenSearch have different requests for a point in time.
-func (c *Client) scan(ctx context.Context, index string, filter object, visit func([]event.StreamKey) error) error {
+func (c *Client) scan(ctx context.Context, index string, filter object, visit func([]string) error) error {
 	const pageSize, keepAlive = 500, 5 * time.Minute
 	if err := c.Refresh(ctx, index); err != nil {
 		return err
@@ -115,12 +118,12 @@ type scrollPage struct {
 	Shards   struct{ Failed int } `json:"_shards"`
 	Hits     struct {
 		Hits []struct {
-			ID event.StreamKey `json:"_id"`
+			ID string `json:"_id"`
 		}
 	}
 }
 
-func (p scrollPage) ids() (ids []event.StreamKey) {
+func (p scrollPage) ids() (ids []string) {
 	for _, hit := range p.Hits.Hits {
 		ids = append(ids, hit.ID)
 	}

@@ -1,0 +1,27 @@
+// Package indexing implements package elasticsearch. It fills and searches the built-in indexes of lists, and the
+// custom indexes of an application.
+//
+// An index is a read model like any other: a consumer group reads the events, and the versions, checkpoints and dead
+// letters are stored in PostgreSQL (package postgres). For each batch, the sink (sink.go) takes these steps:
+//
+//  1. It gets the documents from its source.
+//  2. It sends the documents, and a copy of the checkpoint (upload.go).
+//  3. It stores the checkpoint in PostgreSQL.
+//
+// There are two sources:
+//
+//   - An index of events builds its documents from the events of the batch (event_source.go).
+//   - An index of states mirrors the rows of lists (row_source.go). It waits until the lists include the events
+//     (status.go), reads the rows of the events' streams and the rows that refer to these streams (rows.go), and sends
+//     a document or a tombstone for each row (row_writer.go).
+//
+// Two invariants make that safe:
+//
+//   - A document's external version grows with every change, and no document is ever deleted. So it is harmless to
+//     send a document twice, late, or from several processes.
+//   - The copy of a checkpoint is never behind the checkpoint in PostgreSQL. Otherwise the index has lost writes, and
+//     is replaced by a new one (loss.go).
+//
+// If a list has dead-lettered a stream, the stream keeps its stale row and its stale documents, and the list's indexes
+// dead-letter the same events. They retry these events as soon as the list has applied them.
+package indexing

@@ -1,0 +1,208 @@
+package indexing
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
+)
+
+// catchUpTimeout is how long a verification waits for an index that lags behind its lists.
+const catchUpTimeout = time.Minute
+
+// Verify compares the active version of an index with the rows of its lists, while both keep changing. A built-in index
+// has no sources, so only the versions of its documents are compared. progress gets the number of compared rows.
+func (x Index) Verify(ctx context.Context, db pg.DB, progress func(done, total int64)) (postgres.Comparison,
+	error,
+) {
+	result := postgres.Comparison{Projection: x.Name(), Differences: []postgres.Difference{}}
+	if x.events() != nil {
+		result.Skipped = "an index of events has no rows to compare it with"
+		return result, nil
+	}
+
+	current, err := x.readStatus(ctx, db, activeVersion)
+	isMissing := pg.IsMissing(pg.SQLState(err))
+	switch {
+	case err != nil && !isMissing:
+		return result, err
+	case isMissing || !current.isFilled || current.own.building != 0:
+		if err := x.explainUnusable(ctx, errFilling); !errors.Is(err, errFilling) {
+			return result, err
+		}
+
+		result.Skipped = "it is being filled or rebuilt"
+	case current.own.schemaVersion != x.SchemaVersion():
+		result.Skipped = "another release has built it"
+	}
+
+	if result.Skipped != "" {
+		return result, nil
+	}
+
+	v := &verification{result: &result}
+	v.rowReader = rowReader{db: db, index: x, status: current, check: v.checkSameIndex}
+	err = v.eachPage(ctx, "id, tenant", "true", nil, func(addresses []event.Address) error {
+		progress(result.Rows, 0)
+		return v.compareRows(ctx, addresses)
+	})
+	if err != nil {
+		return result, err
+	}
+
+	err = x.Client.Scan(ctx, current.name, func(ids []string) error { return v.findExtra(ctx, ids) })
+	return result, err
+}
+
+// verification is the state of one call of Verify.
+type verification struct {
+	rowReader
+	result *postgres.Comparison
+}
+
+func (v *verification) checkSameIndex(current status) error {
+	if current.name != v.status.name {
+		return fmt.Errorf("%w: the index was replaced during the verification", event.ErrUnavailable)
+	}
+
+	return nil
+}
+
+func (v *verification) report(id string, detail string) {
+	v.result.Drift++
+	if len(v.result.Differences) < postgres.MaxListed {
+		difference := postgres.Difference{Table: "document", Key: id, Detail: detail}
+		v.result.Differences = append(v.result.Differences, difference)
+	}
+}
+
+// compareRows reports the documents that differ although the index has caught up and their rows have not changed.
+func (v *verification) compareRows(ctx context.Context, addresses []event.Address) error {
+	before, err := v.compare(ctx, addresses)
+	if err != nil {
+		return err
+	}
+
+	for _, compared := range before {
+		if !compared.isHidden {
+			v.result.Rows++
+		}
+	}
+
+	if !slices.ContainsFunc(before, func(c comparison) bool { return c.difference != "" }) {
+		return nil
+	}
+
+	if err := v.catchUp(ctx); err != nil {
+		return err
+	}
+
+	after, err := v.compare(ctx, addresses)
+	for i, compared := range after {
+		if compared.difference != "" && compared.version == before[i].version {
+			v.report(string(addresses[i].Key()), compared.difference)
+		}
+	}
+
+	return err
+}
+
+func (v *verification) catchUp(ctx context.Context) error {
+	current, err := v.index.readStatus(ctx, v.db, v.status.own.number)
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	if err := v.index.awaitLists(ctx, v.db, current); err != nil {
+		return fmt.Errorf("the index is behind its lists; `cqrsflow consumer list` shows why: %w", err)
+	}
+
+	return nil
+}
+
+// comparison is the result for one row.
+type comparison struct {
+	version  int64
+	isHidden bool
+	// difference is empty if the index has the right document.
+	difference string
+}
+
+// compare reads the documents before the rows, so that no document can be newer than its rows.
+func (v *verification) compare(ctx context.Context, addresses []event.Address) ([]comparison, error) {
+	ids := make([]string, len(addresses))
+	for i, address := range addresses {
+		ids[i] = string(address.Key())
+	}
+
+	documents, err := v.index.Client.Get(ctx, v.status.name, ids...)
+	if err != nil {
+		return nil, err
+	}
+
+	rows, err := v.read(ctx, addresses)
+	if err != nil {
+		return nil, err
+	}
+
+	results := make([]comparison, len(rows))
+	for i, source := range rows {
+		if results[i], err = v.index.compare(source, documents[i]); err != nil {
+			return nil, err
+		}
+	}
+
+	return results, nil
+}
+
+func (x Index) compare(source *row, stored elastic.Stored) (comparison, error) {
+	version, err := source.externalVersion()
+	if err != nil {
+		return comparison{}, err
+	}
+
+	wanted, buildErr := x.appendDocument(nil, source)
+	result := comparison{version: version, isHidden: buildErr != nil || string(wanted) == elastic.Tombstone}
+	switch {
+	case buildErr != nil:
+		result.difference = buildErr.Error()
+	case !stored.Found:
+		result.difference = "it is missing"
+	case stored.Version != version:
+		result.difference = fmt.Sprintf("it has the version %d instead of %d", stored.Version, version)
+	case x.Custom == nil, bytes.Equal(stored.Source, wanted):
+	case string(stored.Source) == elastic.Rejected:
+		result.difference = "it was rejected; the dead letters or the log of the role project have the reason"
+	default:
+		result.difference = "it is not the result of the function for its rows"
+	}
+
+	return result, nil
+}
+
+// findExtra reports the documents that have no row.
+func (v *verification) findExtra(ctx context.Context, ids []string) error {
+	v.result.Seen += int64(len(ids))
+	addresses := v.index.addressesOf(ids)
+	versions, err := v.versions(ctx, v.index.List, addresses)
+	if err != nil {
+		return err
+	}
+
+	for i, address := range addresses {
+		if versions[address] == 0 {
+			v.report(ids[i], "there is no such stream")
+		}
+	}
+
+	return nil
+}

@@ -1,0 +1,96 @@
+//go:build integration || full
+
+package pipeline
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/tidwall/gjson"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+)
+
+func TestIndexOfEvents(t *testing.T) {
+	s := newSystem(t, "STAYS_VERSION=none")
+	process := s.Serve(t, allRoles)
+	process.AwaitReady(t)
+	found := func(t *testing.T, after string) []string {
+		t.Helper()
+		response := s.get(t, harness.Query("/v1/ledger", "body", `{"size": 100}`), after)
+		require.Equal(t, http.StatusOK, response.Status, response.String())
+
+		var ids []string
+		for _, id := range gjson.Get(gjson.ParseBytes(response.Body).Str, "hits.hits.#._id").Array() {
+			ids = append(ids, id.Str)
+		}
+
+		slices.Sort(ids)
+		return ids
+	}
+
+	t.Run("an event has none, one or several documents", func(t *testing.T) {
+		s.book(t, "a", "ada", 3)
+		s.book(t, "a", "ada", 4)
+		after := s.book(t, "a", "ada", 5)
+		assert.Equal(t, []string{"acme/booking/a@2.0", "acme/booking/a@3.0", "acme/booking/a@3.1"}, found(t, after))
+	})
+
+	t.Run("a late batch cannot restore the documents of a deleted stream", func(t *testing.T) {
+		const id = "acme/booking/a@3.1"
+		document := s.awaitLedger(t)[id]
+		s.book(t, "ab", "ada", 1) // Its ID begins with that of the deleted stream.
+		kept := s.awaitLedger(t)
+		require.Contains(t, kept, "acme/booking/ab@1.0")
+		assert.Equal(t, []string{"acme/booking/ab@1.0"}, found(t, s.send(t, "bookings/a/anonymize", "{}")))
+
+		path := "/" + s.activeIndex(t, "ledger") + "/_doc/" + url.PathEscape(id) + "?version_type=external_gte&version=1"
+		_, err := s.tryElasticsearch(t, http.MethodPut, path, document)
+		assert.ErrorContains(t, err, "version_conflict")
+	})
+
+	t.Run("an erasure neither changes the index nor waits for it", func(t *testing.T) {
+		s.register(t, "ada", "lovelace", "uk")
+		before := s.awaitLedger(t)
+		assert.Contains(t, before["acme/guest/ada@1.0"], `"name":"","country":"uk"`)
+
+		s.Must(t, "consumer", "pause", "ledger")
+		receipt := s.Must(t, "personal-data", "erase", "ada", "--tenant", "acme", "--yes", "--json", "--wait", "50s")
+		assert.NotContains(t, receipt.Stdout, "ledger")
+		s.Must(t, "consumer", "resume", "ledger")
+		assert.Equal(t, before, s.awaitLedger(t))
+	})
+
+	t.Run("verify does not claim to have compared it", func(t *testing.T) {
+		assert.Regexp(t, `ledger.*NOT COMPARED: an index of events`, s.Must(t, "verify").Stdout)
+	})
+
+	t.Run("a failing event is a dead letter, and other streams continue", func(t *testing.T) {
+		s.book(t, "rejected", "bea", 1001)
+		s.book(t, "rejected", "bea", 1)
+		s.book(t, "panics", "bea", 1002)
+		assert.Contains(t, found(t, s.book(t, "fine", "bea", 1)), "acme/booking/fine@1.0")
+
+		reasons := map[event.StreamKey]string{}
+		for _, job := range s.Jobs().Await(t, 2, "--state", "dead") {
+			reasons[job.Stream] = job.Error
+		}
+		assert.Contains(t, reasons["acme/rejected"], "failed to parse field [price]")
+		assert.Contains(t, reasons["acme/panics"], "the document cannot be built")
+		s.Jobs().Await(t, 1, "--state", "blocked")
+	})
+
+	t.Run("a higher version indexes the events again", func(t *testing.T) {
+		former := s.activeIndex(t, "ledger")
+		process.Terminate(t)
+		s.Configure("LEDGER_VERSION=2")
+		s.Serve(t, allRoles).AwaitReady(t)
+		assert.Contains(t, s.awaitLedger(t), "acme/booking/rejected@1.1")
+		assert.NotEqual(t, former, s.activeIndex(t, "ledger"))
+	})
+}
