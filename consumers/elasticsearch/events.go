@@ -22,7 +22,7 @@ import (
 // FromEvents defines an index of events, which is filled straight from the events topics, and needs no list. Each
 // handler returns the documents for the events of one type. Events of other types have no documents.
 //
-//	Documents: elasticsearch.FromEvents(elasticsearch.On(tripOf), elasticsearch.On(dockingOf))
+//	Documents: elasticsearch.FromEvents(elasticsearch.On(placedLines), elasticsearch.On(addedLine))
 //
 // A document never changes. It is removed only if its stream is deleted ([decider.Delete]). [decider.View] does not
 // apply, so the events of hidden streams are indexed, too.

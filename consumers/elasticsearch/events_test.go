@@ -69,7 +69,8 @@ func TestIndexOfEventsCannotMixTenantsWithSharedStreams(t *testing.T) {
 
 // A start fails if the declaration has changed without the Version.
 func TestDeclarationNamesEventsAndPersonalFields(t *testing.T) {
-	prog, err := program.New(cqrsflow.Aggregate(sharedGuests), personaldata.Part(), indexOf(none[*hotelv1.Registered]()))
+	index := indexOf(none[*hotelv1.Registered]())
+	prog, err := program.New(cqrsflow.Aggregate(sharedGuests), personaldata.Part(), index)
 	require.NoError(t, err)
 	assert.Contains(t, prog.Indexes[0].Model.(readmodel.Declared).Declares(),
 		"hotel.v1.Registered hotel.v1.Registered.email hotel.v1.Registered.name")

@@ -49,8 +49,8 @@ func TestIndexOfEvents(t *testing.T) {
 		require.Contains(t, kept, "acme/booking/ab@1.0")
 		assert.Equal(t, []string{"acme/booking/ab@1.0"}, found(t, s.send(t, "bookings/a/anonymize", "{}")))
 
-		path := "/" + s.activeIndex(t, "ledger") + "/_doc/" + url.PathEscape(id) + "?version_type=external_gte&version=1"
-		_, err := s.tryElasticsearch(t, http.MethodPut, path, document)
+		path := "/" + s.activeIndex(t, "ledger") + "/_doc/" + url.PathEscape(id)
+		_, err := s.tryElasticsearch(t, http.MethodPut, path+"?version_type=external_gte&version=1", document)
 		assert.ErrorContains(t, err, "version_conflict")
 	})
 

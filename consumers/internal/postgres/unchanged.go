@@ -55,7 +55,8 @@ func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, model readm
 			continue
 		}
 
-		if _, isIndex := model.(readmodel.SearchIndex); isIndex && !strings.HasSuffix(model.Name(), readmodel.MirrorSuffix) {
+		_, isIndex := model.(readmodel.SearchIndex)
+		if isIndex && !strings.HasSuffix(model.Name(), readmodel.MirrorSuffix) {
 			return fmt.Errorf("%w: the index %s was built with another Definition, other joins, other event types or "+
 				"other personal fields than this program has; raise its Version to rebuild it",
 				event.ErrConfig, model.Name())

@@ -45,5 +45,11 @@ func addedLine(e *event.Recorded, added *orderv1.LineAdded) []Line {
 }
 
 func lineOf(e *event.Recorded, item *orderv1.LineItem) Line {
-	return Line{Order: e.Stream, SKU: item.GetSku(), Name: item.GetName(), Quantity: item.GetQuantity(), OrderedAt: e.Time}
+	return Line{
+		Order:     e.Stream,
+		SKU:       item.GetSku(),
+		Name:      item.GetName(),
+		Quantity:  item.GetQuantity(),
+		OrderedAt: e.Time,
+	}
 }

@@ -41,7 +41,8 @@ var isLedgerCorrected = version("LEDGER_VERSION") > 1
 // bookingEntries returns none, one or two documents, depending on the price.
 func bookingEntries(e *event.Recorded, booked *hotelv1.Booked) []entry {
 	price := booked.GetPriceCents()
-	one := entry{Owner: e.Tenant, At: e.Time, Name: booked.GetContact().GetName(), Guest: booked.GetGuestId(), Price: price}
+	name := booked.GetContact().GetName()
+	one := entry{Owner: e.Tenant, At: e.Time, Name: name, Guest: booked.GetGuestId(), Price: price}
 	entries := slices.Repeat([]entry{one}, int(price%3))
 	switch {
 	case isLedgerCorrected:

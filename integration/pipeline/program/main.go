@@ -39,7 +39,8 @@ var guests = decider.New[*hotelv1.Guest]("guest", decider.Boundary("reception"),
 // bookings can move to another guest. Anonymize deletes the booking.
 var bookings = decider.New[*hotelv1.Booking]("booking", decider.Deletable(),
 	decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
-		return decider.Events{&hotelv1.Booked{GuestId: cmd.GuestId, Contact: cmd.Contact, PriceCents: cmd.PriceCents}}, nil
+		booked := &hotelv1.Booked{GuestId: cmd.GuestId, Contact: cmd.Contact, PriceCents: cmd.PriceCents}
+		return decider.Events{booked}, nil
 	}),
 	decider.Handle(func(decider.CommandInfo, *hotelv1.Booking, *hotelv1.Anonymize) (decider.Events, error) {
 		return decider.Events{decider.Delete()}, nil

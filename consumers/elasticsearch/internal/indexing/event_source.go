@@ -116,7 +116,8 @@ func (w *eventWriter) addEvent(ctx context.Context, e *event.Recorded) error {
 // addValue adds one result of the application's function to the upload.
 func (w *eventWriter) addValue(ctx context.Context, id string, metadata elastic.Metadata, value any) error {
 	// The value can have a MarshalJSON method of the application.
-	document, err := usercode.CatchResult(func() ([]byte, error) { return appendValue(w.document[:0], metadata, value) })
+	encode := func() ([]byte, error) { return appendValue(w.document[:0], metadata, value) }
+	document, err := usercode.CatchResult(encode)
 	if err != nil {
 		return w.addUnbuilt(ctx, id, err)
 	}
