@@ -2,8 +2,9 @@
 // a service's commands to that service's own topic, as JSON and without any state. So the service need not read the
 // outcomes topics, which show the data of all senders.
 //
-// A reply is delivered at least once. A command without a valid signature gets no reply, because its sender is not
-// known. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md.
+// A reply is delivered at least once. A command that has neither a valid signature nor a trusted topic gets no reply,
+// because its sender is not known.
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md.
 package replies
 
 import (

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // model is a read model without tables, under whose name the progress is stored.
@@ -92,7 +93,8 @@ func (w *writer) write(ctx context.Context, batch *readmodel.Batch) error {
 	records := make([]*kgo.Record, len(batch.Outcomes))
 	for i := range batch.Outcomes {
 		outcome := batch.Outcomes[i]
-		if slices.Contains(w.personalLogs, batch.Partition.Aggregate) { // No erasure reaches the reply topic.
+		isPersonal := slices.Contains(w.personalLogs, batch.Partition.Aggregate)
+		if isPersonal && mayQuoteValues(&outcome) { // No erasure reaches the reply topic.
 			outcome.Message = ""
 			outcome.Fields = nil
 		}
@@ -113,6 +115,13 @@ func (w *writer) write(ctx context.Context, batch *readmodel.Batch) error {
 	}
 
 	return err
+}
+
+// mayQuoteValues reports whether the message of an outcome can contain values of the command or of the state. The
+// processor writes the messages of denied and unreadable commands itself, and removes such values from them.
+func mayQuoteValues(outcome *wire.Outcome) bool {
+	isUnreadable := outcome.Kind == event.Invalid && outcome.Code != wire.CodeInvalid
+	return outcome.Kind != event.Denied && !isUnreadable
 }
 
 // connectLocked also checks the topic, so that a missing topic or ACL gets an error that says what to do.

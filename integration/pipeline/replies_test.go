@@ -145,7 +145,12 @@ func (s system) replies(t *testing.T, topic string) (all []string) {
 	require.NoError(t, err)
 	require.NoError(t, partitionlog.Read(t.Context(), client, span, nil, func(rec *kgo.Record) error {
 		reply, err := record.ParseReply(rec)
-		assert.Empty(t, reply.Message, "bookings have personal data")
+		if reply.Kind == event.Denied {
+			assert.Contains(t, reply.Message, "may not do")
+		} else {
+			assert.Empty(t, reply.Message, "bookings have personal data")
+		}
+
 		all = append(all, fmt.Sprintf("%s %s %d", rec.Key, reply.Kind, reply.Version))
 		return err
 	}))

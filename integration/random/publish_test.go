@@ -24,14 +24,23 @@ import (
 // forgedHeader lets the laws recognize the records of attackers. cqrsflow ignores it.
 const forgedHeader = "test-forged"
 
-// bill publishes a command as the tenant's billing service, which does not wait for the outcome.
+// trustedTenant is the tenant to whose billing service the unsigned records of the bank belong.
+var trustedTenant = bank.Tenants[0]
+
+// bill publishes a command as the tenant's billing service, which does not wait for the outcome. The service of
+// trustedTenant signs only half of its commands.
 func (r *run) bill(s step) {
 	to := account(s.tenantName(), s.accountName(0))
 	r.addCall(call{stream: to, event: &bankv1.Credited{Ref: s.ref(), Amount: 2}})
 
 	r.restoring.RLock() // a restore would invalidate the signature
 	defer r.restoring.RUnlock()
-	r.publish(r.serviceCommand(to, &bankv1.Adjust{Ref: s.ref(), Amount: 2}, to.tenant))
+	record := r.serviceCommand(to, &bankv1.Adjust{Ref: s.ref(), Amount: 2}, to.tenant)
+	if to.tenant == trustedTenant && s.choice%2 == 0 {
+		delete(record.Headers, "cqrs-auth")
+	}
+
+	r.publish(record)
 }
 
 // forgery is a kind of forged record.
@@ -60,7 +69,7 @@ func (r *run) forge(s step) {
 	record := r.serviceCommand(to, adjustment, to.tenant)
 	switch forgeryOf(s) {
 	case unsigned:
-		delete(record.Headers, "cqrs-auth")
+		removeSignature(record, s)
 	case otherTenantsKey:
 		record = r.serviceCommand(to, adjustment, bank.Tenants[(s.tenant+1)%len(bank.Tenants)])
 	case forgedBody:
@@ -79,6 +88,14 @@ func (r *run) forge(s step) {
 	r.restoring.RLock()
 	defer r.restoring.RUnlock()
 	r.publish(record)
+}
+
+// removeSignature makes a record of the step's tenant anonymous, or lets the service of another tenant send it.
+func removeSignature(record validate.Record, s step) {
+	record.Headers["cqrs-auth"] = "anonymous"
+	if s.tenantName() != trustedTenant && s.choice%2 == 0 {
+		delete(record.Headers, "cqrs-auth")
+	}
 }
 
 // alterRecentCommand returns a forgery that is based on a genuine record of the step's tenant.
@@ -100,7 +117,7 @@ func (r *run) alterRecentCommand(s step) (record validate.Record, found bool) {
 	case forgedID:
 		record.Headers["ce_id"] = s.ref()
 	default:
-		delete(record.Headers, "cqrs-auth")
+		removeSignature(record, s)
 	}
 
 	return record, true

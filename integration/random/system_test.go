@@ -163,6 +163,7 @@ func (s *system) settings(d deployment) []string {
 		fmt.Sprint("CQRSFLOW_REPLICATION=", len(s.brokers)),
 		"CQRSFLOW_TOKEN=" + harness.Token,
 		"CQRSFLOW_PRINCIPAL_KEYS=" + s.principalKey,
+		"CQRSFLOW_PRINCIPAL_TRUSTED_TOPICS=bank;service=billing;tenant=" + trustedTenant,
 		"CQRSFLOW_PRINCIPAL_SERVICE_KEYS=" + strings.Join(services, " "),
 		"CQRSFLOW_START_WAIT=10m",
 		fmt.Sprint("CQRSFLOW_PROCESSOR_FOLLOW=", s.hasFollowers),

@@ -23,11 +23,18 @@ var reservations struct {
 
 // Reserve returns an unused TCP port. Until this process ends, no other call returns the same port, neither in this
 // process nor in the tests of other packages, which run at the same time. It is safe for concurrent use.
-func Reserve() (int, error) {
+func Reserve() (int, error) { return ReserveRange(1) }
+
+// ReserveRange is like [Reserve], but reserves count consecutive ports, and returns the first.
+func ReserveRange(count int) (int, error) {
 	const maxAttempts = 1000
 	for range maxAttempts {
-		port := firstPort + rand.IntN(lastPort-firstPort)
-		if reserve(port) {
+		port := firstPort + rand.IntN(lastPort-firstPort-count)
+		reserved := 0
+		for reserved < count && reserve(port+reserved) {
+			reserved++
+		}
+		if reserved == count {
 			return port, nil
 		}
 	}

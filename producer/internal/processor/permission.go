@@ -1,6 +1,7 @@
 package processor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -320,6 +321,11 @@ func (h *commandHandler) isPermitted(
 ) bool {
 	caller := h.scratch.sender.principal
 	verifyErr := h.scratch.sender.verifyErr
+	var advice string
+	if cmd.OmitsAuth && h.scratch.sender.trusted == nil {
+		advice = untrustedTopicAdvice
+	}
+
 	deny := func(code, policy, reason string) bool {
 		h.scratch.denial = Denial{
 			Principal: h.scratch.sender.name(),
@@ -331,13 +337,10 @@ func (h *commandHandler) isPermitted(
 			Code:      code,
 			Policy:    policy,
 			Reason:    reason,
+			Advice:    advice,
 			Partition: rec.Partition,
 			Offset:    rec.Offset,
 		}
-		if cmd.OmitsAuth && h.scratch.sender.trusted == nil {
-			h.scratch.denial.Advice = untrustedTopicAdvice
-		}
-
 		return false
 	}
 	switch {
@@ -355,17 +358,12 @@ func (h *commandHandler) isPermitted(
 		return true
 	}
 
-	decision := h.callAuthorizer(part, cmd, caller, body, stream)
-	if decision.Allowed {
-		return true
+	if decision := h.callAuthorizer(part, cmd, caller, body, stream); !decision.Allowed {
+		advice = cmp.Or(h.policyAdvice(part, cmd, body, stream), advice)
+		return deny(wire.CodePermissionDenied, decision.Policy, "")
 	}
 
-	deny(wire.CodePermissionDenied, decision.Policy, "")
-	if advice := h.policyAdvice(part, cmd, body, stream); advice != "" {
-		h.scratch.denial.Advice = advice
-	}
-
-	return false
+	return true
 }
 
 // callAuthorizer calls the Authorizer. If the Authorizer or the aggregate panics, the command is denied.
