@@ -10,6 +10,7 @@ package replies
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
@@ -90,6 +91,7 @@ func consumersOf(_ *program.Program, settings *config.Settings) (all []consumers
 // open returns the writers of the consumers, and creates their topics in the embedded Kafka.
 func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
 	routes := routesOf(env.Settings)
+	warnOfServicesWithoutTopic(env, routes)
 	sinks := map[string]consumerserver.Sink{}
 	for _, to := range routes {
 		sinks[to.consumerName()] = func(_ *postgres.Store, stored *postgres.Versions) rebuild.Store {
@@ -101,6 +103,23 @@ func open(_ context.Context, prog *program.Program, env *process.Env) (program.E
 
 	connect := func(ctx context.Context) ([]string, error) { return nil, createTopics(ctx, env, routes) }
 	return program.Extension{Sinks: sinks, Connect: connect}, nil
+}
+
+// warnOfServicesWithoutTopic logs each service of a trusted topic that has no reply topic, because its clients would
+// wait without an explanation. That is not an error, because a service may have no use for replies.
+func warnOfServicesWithoutTopic(env *process.Env, routes []route) {
+	principals := &env.Settings.Principals
+	if !env.Has(config.RoleProject) || principals.TrustedTopics == config.DevTrustedTopics {
+		return
+	}
+
+	trusted, _ := principals.Trusted() // The setting was validated when it was loaded.
+	for _, service := range trusted.ServiceNames() {
+		if !slices.ContainsFunc(routes, func(to route) bool { return to.service == service }) {
+			env.Log.Warn("the service of a trusted topic has no reply topic, so it does not learn its outcomes",
+				"setting", env.Settings.Name("replies.topics"), "missingEntry", service+"=TOPIC")
+		}
+	}
 }
 
 // createTopics creates the reply topics if Kafka is embedded.

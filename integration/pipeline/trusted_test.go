@@ -109,11 +109,21 @@ func TestTrustedTopicWithACLs(t *testing.T) {
 	})
 
 	t.Run("an anonymous HTTP request gains nothing", func(t *testing.T) {
-		response, err := harness.Request(t.Context(), http.MethodPost, s.API+"/v1/profiles/p/link",
-			`{"guestId": "ada"}`, "Authorization: ")
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.API+"/v1/profiles/p/link",
+			strings.NewReader(`{"guestId": "ada"}`))
 		require.NoError(t, err)
-		assert.Equal(t, http.StatusForbidden, response.Status, response.String())
-		assert.Contains(t, response.String(), "anonymous may not do hotel.v1.Link")
+		request.Header.Set("Content-Type", "application/json")
+		response, err := http.DefaultClient.Do(request)
+		require.NoError(t, err)
+		defer response.Body.Close()
+
+		assert.Equal(t, http.StatusForbidden, response.StatusCode)
+		s.awaitOutput(t, "anonymous may not do hotel.v1.Link", "refusals", "--json", "profile/p") // by the processor
+	})
+
+	t.Run("a service without a reply topic is reported", func(t *testing.T) {
+		assert.Contains(t, server.Stderr.String(), `"missingEntry":"web=TOPIC"`)
+		assert.NotContains(t, server.Stderr.String(), "desk=TOPIC")
 	})
 }
 

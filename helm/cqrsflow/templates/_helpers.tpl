@@ -213,7 +213,8 @@ kafka:
 {{- end -}}
 {{- $_ := set $config "policy" $policy -}}
 {{- end -}}
-{{- if and (eq .name "command") .root.Values.principals.trustedTopics -}}
+{{- /* The role project only checks that the services have reply topics. */ -}}
+{{- if and (has .name (list "command" "project")) .root.Values.principals.trustedTopics -}}
 {{- $_ := set $config "principal" (dict "trusted_topics" (join " " .root.Values.principals.trustedTopics)) -}}
 {{- end -}}
 {{- mergeOverwrite $config (deepCopy .root.Values.config) (deepCopy .role.config) | toYaml -}}

@@ -84,6 +84,17 @@ func (t TrustedTopics) ServiceOf(log string) *Service {
 	return t.byLog[allLogs]
 }
 
+// ServiceNames returns the sorted names of all services, in the form of wire.Outcome.Service.
+func (t TrustedTopics) ServiceNames() []string {
+	var names []string
+	for _, service := range t.byLog {
+		names = append(names, service.Principal.OutsideTenant().ID)
+	}
+
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // Service is a sender outside the application, which a service key or a trusted topic identifies.
 type Service struct {
 	// Principal has the configured name, roles and tenant. Its roles must not be modified.

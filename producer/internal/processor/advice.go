@@ -32,7 +32,7 @@ func (h *commandHandler) policyAdvice(part *partition, cmd *wire.Command, body a
 		return "the policies forbid this sender to set the effective time; remove the header ce_time, which " +
 			"CloudEvents SDKs add by default"
 	}
-	if signer.trusted == nil {
+	if signer.trustedAs == "" {
 		return ""
 	}
 

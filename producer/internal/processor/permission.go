@@ -118,8 +118,9 @@ type sender struct {
 	// isExternal is true if the limits of another service apply to the command: it claims to be signed with a service
 	// key, or it comes from a trusted topic while policies are enforced.
 	isExternal bool
-	// trusted is the service of the topic, if the command belongs to it. It is set even if verifyErr is.
-	trusted *signature.Service
+	// trustedAs is the name of the principal if the command belongs to the service of a trusted topic, and otherwise
+	// empty. It is also set if verifyErr is, so that the refusal is listed under the service.
+	trustedAs string
 	// service is wire.Outcome.Service.
 	service string
 	// wasRepetition is true if the window contains this signature for an earlier record whose outcome was "accepted".
@@ -129,16 +130,6 @@ type sender struct {
 
 // isOtherProgram reports whether a command was published to Kafka by a program other than the application.
 func (s *sender) isOtherProgram(cmd *wire.Command) bool { return s.isExternal || cmd.OmitsAuth }
-
-// name returns the sender's name for outcomes and the log. The service of a trusted topic is known even if its command
-// has claimed too much, and therefore has no principal.
-func (s *sender) name() string {
-	if s.trusted != nil && s.verifyErr != nil {
-		return s.trusted.Principal.OutsideTenant().String()
-	}
-
-	return s.principal.String()
-}
 
 // errCopiedRecord denies a record that is a copy of a command that was not accepted. The copy might be accepted now,
 // because the state may have changed. That would surprise the signer, who has already received an outcome that reports
@@ -254,7 +245,7 @@ func (h *commandHandler) lacksPreparation(cmd *wire.Command, commandType *aggreg
 // Such a command must not get more than a service key does, or the holder of a key could just omit its signature.
 func (h *commandHandler) isUnsigned() bool {
 	signer := &h.scratch.sender
-	return !signer.signed && signer.trusted == nil && h.auth.keys != nil && h.auth.authorize != nil
+	return !signer.signed && signer.trustedAs == "" && h.auth.keys != nil && h.auth.authorize != nil
 }
 
 // describeSender adds what is proven about the sender to the outcome of a command that has been decided.
@@ -265,8 +256,8 @@ func (h *commandHandler) describeSender(cmd *wire.Command, outcome *wire.Outcome
 		return
 	}
 
-	if signer.trusted != nil {
-		outcome.Principal = signer.name()
+	if signer.trustedAs != "" {
+		outcome.Principal = signer.trustedAs
 	}
 
 	outcome.TenantUnverified = cmd.Tenant != "" && (signer.verifyErr != nil || h.isUnsigned())
@@ -322,13 +313,13 @@ func (h *commandHandler) isPermitted(
 	caller := h.scratch.sender.principal
 	verifyErr := h.scratch.sender.verifyErr
 	var advice string
-	if cmd.OmitsAuth && h.scratch.sender.trusted == nil {
+	if cmd.OmitsAuth && h.scratch.sender.trustedAs == "" {
 		advice = untrustedTopicAdvice
 	}
 
 	deny := func(code, policy, reason string) bool {
 		h.scratch.denial = Denial{
-			Principal: h.scratch.sender.name(),
+			Principal: cmp.Or(h.scratch.sender.trustedAs, caller.String()),
 			Tenant:    cmd.Tenant,
 			Aggregate: cmd.Aggregate,
 			Stream:    cmd.Stream,

@@ -14,23 +14,22 @@ import (
 // with a key, unless policies are off: the command could then do as much as an anonymous one.
 func (h *commandHandler) attributeTo(service *signature.Service, cmd *wire.Command) {
 	shared := service.Principal.OutsideTenant()
+	caller := shared
+	if cmd.Tenant == service.Principal.Tenant {
+		caller = service.Principal
+	}
+
 	signer := &h.scratch.sender
-	*signer = sender{trusted: service, service: shared.ID, isExternal: h.auth.authorize != nil}
+	*signer = sender{trustedAs: caller.String(), service: shared.ID, isExternal: h.auth.authorize != nil}
 	if signer.isExternal {
 		signer.verifyErr = service.Check(cmd)
+	}
+	if signer.verifyErr == nil {
+		signer.principal = caller
+		cmd.Principal = signer.trustedAs
 	}
 
 	// Only the application may set these fields.
 	cmd.Origin = ""
 	cmd.After = time.Time{}
-	if signer.verifyErr != nil {
-		return
-	}
-
-	signer.principal = shared
-	if cmd.Tenant == service.Principal.Tenant {
-		signer.principal = service.Principal
-	}
-
-	cmd.Principal = signer.principal.String()
 }
