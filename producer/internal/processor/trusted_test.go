@@ -169,10 +169,10 @@ func TestADenialSaysWhatToCorrect(t *testing.T) {
 		decide        func(*AuthorizationRequest) Decision
 		want          string
 	}{
-		"another topic is trusted": {"visit;service=billing;roles=clerk", allowClerks, "names no service for its topic"},
-		"a role is missing":        {"account;service=billing;roles=auditor", allowClerks, "the roles [auditor]"},
-		"an anonymous time":        {"none", forbidBackdating, "remove the header ce_time"},
-		"the time of a service":    {"account;service=billing", forbidBackdating, "remove the header ce_time"},
+		"another topic":         {"visit;service=billing;roles=clerk", allowClerks, "names no service for its topic"},
+		"a role is missing":     {"account;service=billing;roles=auditor", allowClerks, "the roles [auditor]"},
+		"an anonymous time":     {"none", forbidBackdating, "remove the header ce_time"},
+		"the time of a service": {"account;service=billing", forbidBackdating, "remove the header ce_time"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			client := startTrusting(newTestEnv(t, 1), tc.trustedTopics, func(c *Config) {
