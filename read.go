@@ -137,7 +137,7 @@ func (r Reader[S]) Tenants(ctx context.Context) ([]string, error) {
 	}
 
 	tenants, err := app.Of(r.app).Tenants(ctx, typ.Name)
-	return tenants, wire.OneCategory(err)
+	return tenants, wire.OneCategory(readstore.Explain(err))
 }
 
 // ListViews is like [Reader.List], for an aggregate whose [decider.View] returns a V. The list of such an aggregate

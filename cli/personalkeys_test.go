@@ -340,10 +340,10 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 	d.expect(t, 0, book("ada"), "")
 	d.awaitConsumers(t, "ada")
 
-	requireUnavailable := func(t *testing.T, id string) {
+	requireUnavailable := func(t *testing.T, id, reason string) {
 		t.Helper()
 		for _, path := range []string{"/v1/bookings/" + id + "/events", "/v1/bookings/" + id + "/state?version=1"} {
-			d.awaitResponse(t, path, "A required server is unavailable")
+			d.awaitResponse(t, path, reason)
 			status, body := d.request(t, path)
 			require.Equal(t, http.StatusServiceUnavailable, status)
 			require.NotContains(t, body, "key")
@@ -356,7 +356,7 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 	t.Run("PostgreSQL fails", func(t *testing.T) {
 		d.sql(t, `ALTER TABLE keys RENAME TO away`)
 		d.expect(t, 0, book("bea")+" --wait 0", "")
-		requireUnavailable(t, "ada")
+		requireUnavailable(t, "ada", "A table or a column is missing")
 		d.expect(t, 1, "compare guest", "read the keys of personal data")
 		d.awaitOutput(t, "ready", "their keys cannot be stored")
 		poll.Within(t, time.Minute, "a transaction is aborted", func() bool {
@@ -371,7 +371,7 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 	t.Run("a key is missing, and then has the wrong wrapping key", func(t *testing.T) {
 		d.sql(t, withheldKeys)
 		d.expect(t, 0, book("cid"), "")
-		requireUnavailable(t, "cid")
+		requireUnavailable(t, "cid", "data that the request needs")
 		d.expect(t, 1, "verify booking/cid", "missing-keys.md")
 		d.requireNoConsumerHas(t, "cid")
 
@@ -379,7 +379,7 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 		d.sql(t, `DROP TRIGGER withhold ON keys; UPDATE withheld SET wrapping_key = 'other';
 			INSERT INTO wrapping_keys (id, fingerprint) VALUES ('other', 'x');
 			INSERT INTO keys SELECT * FROM withheld ON CONFLICT DO NOTHING`)
-		requireUnavailable(t, "cid")
+		requireUnavailable(t, "cid", "data that the request needs")
 		d.expect(t, 1, "personal-data status", `lacks the key "other"`)
 		d.requireNoConsumerHas(t, "cid")
 

@@ -6,7 +6,7 @@ import (
 )
 
 // The error categories. Every error of cqrsflow wraps one category, which you can test with errors.Is. The exceptions
-// are [*Rejection], query.ErrBehind and query.ErrNotYet.
+// are [*Rejection], query.ErrBehind, query.ErrTimeout and query.ErrNotYet.
 var (
 	// ErrInvalid means that the caller's input violates a rule. The same input will fail again.
 	ErrInvalid = errors.New("invalid")

@@ -50,6 +50,8 @@ type Spec[T any] struct {
 	//   - event.ErrMalformed and event.ErrInvalid: 400. The caller sees the text of the error.
 	//   - event.ErrNotFound: 404.
 	//   - event.ErrUnavailable: 503.
+	//   - An error of PostgreSQL or of elasticsearch.Search, if it is returned or wrapped: 503 if a retry can succeed,
+	//     504 for a time limit such as statement_timeout, 422 for a size limit, and 500 if access is denied.
 	//   - A table or a column that the views lack: 503 while a read model is being rebuilt, and 500 otherwise.
 	//   - Other errors: 500.
 	Handle func(ctx context.Context, r *Request) (T, error)

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
 //go:embed routes.yaml
@@ -122,7 +123,7 @@ func newOperation[Result any](
 		if description.Method == http.MethodPost && api.IsUnavailable(err) {
 			// The usual text promises that nothing was changed.
 			problem := api.NewProblem(api.CodeUnavailable,
-				"A required server is unavailable. The erasure may have begun; repeat the request to complete it.")
+				readstore.Reason(err)+" The erasure may have begun; repeat the request to complete it.")
 			return nil, &api.CausedProblem{Problem: problem, Cause: err}
 		}
 

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
@@ -107,7 +108,7 @@ func problemOf(ctx context.Context, err error, isChange bool) error {
 	switch {
 	case isChange && api.IsUnavailable(err):
 		// The usual text claims that nothing was changed, but a change is recorded before it is applied.
-		problem = *api.NewProblem(api.CodeUnavailable, "A required server is unavailable. The request may "+
+		problem = *api.NewProblem(api.CodeUnavailable, readstore.Reason(err)+" The request may "+
 			"have been recorded, and may take effect. Repeat it unchanged; the subcommand `operations` shows what is "+
 			"recorded.").WithHeader("Retry-After", "1")
 	case errors.Is(err, event.ErrNotFound):

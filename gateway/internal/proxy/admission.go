@@ -120,7 +120,7 @@ func (g *Gateway) acquireSlot(call *call, b *backend) (*slot, error) {
 		return nil, rateLimited().With("Retry-After", "1").Because(err)
 	}
 	if err != nil {
-		return nil, unavailable().Because(err)
+		return nil, httpserver.Unavailable("Too many requests are in progress; nothing was changed.").Because(err)
 	}
 
 	return requestSlot, nil

@@ -221,7 +221,7 @@ func (g *Gateway) authenticate(call *call) error {
 	case errors.Is(err, authn.ErrUnauthenticated), isVisitor && !call.route.Open:
 		return httpserver.Unauthenticated().Because(err)
 	case err != nil: // callers that cannot be identified are rejected
-		return unavailable().Because(err)
+		return httpserver.Unavailable("The caller cannot be authenticated at present; nothing was done.").Because(err)
 	}
 
 	call.caller = caller

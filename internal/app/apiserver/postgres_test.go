@@ -43,6 +43,12 @@ type live struct {
 
 func newLive(t *testing.T, change ...func(*setup)) *live {
 	t.Helper()
+	return newLiveWith(t, func(*queryserver.Config) {}, change...)
+}
+
+// newLiveWith is like newLive, but first lets configure change the configuration of the queries.
+func newLiveWith(t *testing.T, configure func(*queryserver.Config), change ...func(*setup)) *live {
+	t.Helper()
 	side := enginetest.New(t)
 	pool := side.Pool()
 	w, err := readstore.NewWaiter(readstore.WaiterConfig{Pool: pool, Logger: slog.New(slog.DiscardHandler)})
@@ -73,6 +79,7 @@ func newLive(t *testing.T, change ...func(*setup)) *live {
 		cfg.Models = append(cfg.Models, readstore.Model{Name: list.Name(), Aggregates: []string{name}})
 	}
 
+	configure(&cfg)
 	s := setup{Sources: cfg.Sources(w), Aggregates: cfg.Aggregates, Logger: slog.New(slog.DiscardHandler)}
 	for _, f := range change {
 		f(&s)

@@ -363,14 +363,13 @@ func ProblemOf(err error) *Problem {
 	case errors.As(err, &indexErr):
 		return NewProblem(CodeUnavailable, indexErr.Error()).WithHeader("Retry-After", "1")
 	case IsUnavailable(err):
-		return NewProblem(CodeUnavailable, "A required server is unavailable; nothing was changed.").
-			WithHeader("Retry-After", "1")
+		return NewProblem(CodeUnavailable, readstore.Reason(err)+" Nothing was changed.").WithHeader("Retry-After", "1")
 	}
 
 	return NewProblem(CodeInternal, "Something went wrong in the server.")
 }
 
-// problemOfFailure returns the problem for a failure of a server. Only a problem that a retry can solve has Retry-After.
+// problemOfFailure returns the problem for a failure of a server. It has Retry-After only if a retry can succeed.
 func problemOfFailure(failure *readoptions.Failure) *Problem {
 	switch {
 	case errors.Is(failure.Category, readoptions.ErrTimeout):

@@ -102,12 +102,13 @@ func (s *Server) serve(call *Call) error {
 	return route.Handle(call)
 }
 
-// Report returns the problem for err, and logs it if it is a server error (5xx).
+// Report returns the problem for err, and logs it if it is a server error (5xx), or has exceeded a server's limit.
 func (s *Server) Report(call *Call, err error) Problem {
 	problem := *ProblemOf(err)
-	if problem.Status >= http.StatusInternalServerError && call.Request.Context().Err() == nil {
+	hasServerFailed := problem.Status >= http.StatusInternalServerError || problem.Code == CodeQueryTooLarge
+	if hasServerFailed && call.Request.Context().Err() == nil {
 		level := slog.LevelWarn
-		if problem.Code == CodeInternal {
+		if problem.Code == CodeInternal || problem.Code == CodeMisconfigured {
 			level = slog.LevelError
 		}
 

@@ -10,9 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
-
-const unavailableDetail = "A required server is unavailable. Try again."
 
 // NewProblem returns an error that becomes a problem with a status and a code of the application.
 func NewProblem(status int, code, detail string) error {
@@ -59,10 +58,11 @@ func (h *Handler) problemOf(err error, traceID string) error {
 	case errors.Is(err, event.ErrOutcomeUnknown):
 		problem = api.NewProblem(api.CodeUnknownOutcome, "A command was sent, but there is no outcome yet.")
 	case problem.Code == api.CodeInternal && outage.Is(err):
-		problem = api.NewProblem(api.CodeUnavailable, unavailableDetail).WithHeader("Retry-After", "1")
+		problem = api.NewProblem(api.CodeUnavailable, readstore.Reason(err)+" Try again.").
+			WithHeader("Retry-After", "1")
 	case problem.Code == api.CodeUnavailable:
 		// The usual text promises that nothing was changed, but the handler may have sent other commands before.
-		problem.Detail = unavailableDetail
+		problem.Detail = readstore.Reason(err) + " Try again."
 	case problem.Code == api.CodeInternal && isInvalid:
 		// The text of the error was not written for callers, and the server logs only its own failures.
 		h.log.Warn("a request to a route contains an invalid value", "traceId", traceID, "error", err)

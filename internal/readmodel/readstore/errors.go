@@ -2,6 +2,7 @@ package readstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -46,6 +47,10 @@ func StoreError(ctx context.Context, action string, err error) error {
 	}
 
 	if cause := ctx.Err(); cause != nil {
+		if isPoolTimeout(err) {
+			return fmt.Errorf("%s: %w: %w", action, errNoConnection, cause)
+		}
+
 		return fmt.Errorf("%s: %w", action, cause)
 	}
 
@@ -57,6 +62,15 @@ func StoreError(ctx context.Context, action string, err error) error {
 	}
 
 	return fmt.Errorf("%s: %w", action, err)
+}
+
+// errNoConnection means that the time ran out before a statement was sent.
+var errNoConnection = errors.New("the pool of PostgreSQL has no free connection (pool_max_conns), or cannot open one")
+
+// isPoolTimeout reports whether a deadline has passed during the wait for a connection. The pool then returns the
+// context's own error, whereas a connection wraps it.
+func isPoolTimeout(err error) bool {
+	return err == context.DeadlineExceeded //nolint:errorlint // the missing wrapper is the only difference
 }
 
 // IsUndefined reports whether a statement has named a table or a column that does not exist.

@@ -28,6 +28,22 @@ func Explain(err error) error {
 	return &readoptions.Failure{Category: category, Detail: detail, Cause: err}
 }
 
+// Reason returns a sentence for callers that says why a server could not be used. It is for responses whose status
+// does not depend on the cause, because the request may have changed something.
+func Reason(err error) string {
+	if failure, ok := errors.AsType[*readoptions.Failure](Explain(err)); ok {
+		return failure.Detail
+	}
+	if unusable, ok := errors.AsType[IndexError](err); ok {
+		return unusable.Error()
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "A required server did not respond in time."
+	}
+
+	return "A server, or data that the request needs, is unavailable."
+}
+
 func isExplained(err error) bool {
 	_, ok := errors.AsType[*readoptions.Failure](err)
 	return ok
@@ -69,12 +85,14 @@ func diagnose(err error) (detail string, category error) {
 	_, isConnectError := errors.AsType[*pgconn.ConnectError](err)
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
+	case errors.Is(err, errNoConnection):
+		return "No connection to the database became available in time.", event.ErrUnavailable
 	case isConnectError && isUntrusted:
 		return "No secure connection to the database can be established.", event.ErrConfig
 	case isConnectError:
 		return "The database cannot be reached.", event.ErrUnavailable
 	case (IsUndefined(err) || pg.IsMissing(code)) && errors.Is(err, event.ErrUnavailable):
-		return "A read model is being created or rebuilt.", event.ErrUnavailable
+		return "A table or a column is missing, as while a read model is being rebuilt.", event.ErrUnavailable
 	default:
 		return "", nil
 	}

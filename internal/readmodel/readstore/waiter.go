@@ -275,6 +275,10 @@ func (w *Waiter) read(ctx context.Context) {
 			w.cfg.Logger.Warn("checkpoints cannot be read", "error", err)
 		}
 
+		if isPoolTimeout(err) {
+			err = errNoConnection
+		}
+
 		w.discardCheckpoints(fmt.Errorf("read checkpoints: %w: %w", event.ErrUnavailable, err))
 		return
 	}

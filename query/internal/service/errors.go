@@ -1,14 +1,37 @@
 package service
 
 import (
+	"context"
+	"errors"
 	"fmt"
 
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // invalidArgument returns a *reads.ArgumentError with a formatted message.
 func invalidArgument(name, format string, args ...any) error {
 	return &reads.ArgumentError{Name: name, Message: fmt.Sprintf(format, args...)}
+}
+
+// explainFailedRead is like readstore.Explain, for a read that has been admitted. A deadline then means that the query
+// itself was too slow.
+func explainFailedRead(err error) error {
+	if err == nil {
+		return nil
+	}
+
+	err = readstore.Explain(err)
+	_, isExplained := errors.AsType[*readoptions.Failure](err)
+	if isExplained || errors.Is(err, event.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+
+	const detail = "The query has exceeded its time limit."
+	return &readoptions.Failure{Category: query.ErrTimeout, Detail: detail, Cause: err}
 }
 
 // Names of arguments that the HTTP API receives in headers. A reads.ArgumentError for such an argument contains the

@@ -111,6 +111,9 @@ func (o Operation) Restrict(r *query.Request, scope policy.Scope) policy.Scope {
 	return scope
 }
 
+// readOnlyTransaction is the SQLSTATE for a statement that writes in a read-only transaction.
+const readOnlyTransaction = "25006"
+
 // Run calls the handler in a read-only transaction, which it stores in r.Tx. In this transaction, the views contain
 // only the rows of r.Tenant.
 //
@@ -119,6 +122,10 @@ func (o Operation) Restrict(r *query.Request, scope policy.Scope) policy.Scope {
 func (o Operation) Run(ctx context.Context, pool pg.DB, r *query.Request) (any, error) {
 	action := "run the query " + o.Path
 	response, err := o.runOnce(ctx, pool, r)
+	if pg.SQLState(err) == readOnlyTransaction {
+		// The error is not wrapped, because its SQLSTATE would otherwise be taken for a database that is read-only.
+		return nil, fmt.Errorf("%s: %s; a query must not write", action, err.Error())
+	}
 	if !readstore.IsUndefined(err) {
 		return response, readstore.StoreError(ctx, action, err)
 	}
@@ -190,6 +197,10 @@ func (o Operation) runOnce(ctx context.Context, pool pg.DB, r *query.Request) (r
 
 	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 		response, err = o.handleIn(ctx, tx, r)
+		if err != nil && ctx.Err() != nil { // readstore.StoreError takes the context's own error for one of the pool.
+			return fmt.Errorf("handler: %w", err)
+		}
+
 		return err
 	})
 	return response, err

@@ -12,7 +12,7 @@
 // No method takes a tenant. The tenant is in the context, and package readstore takes it from there
 // (aggregates.Type.Tenant), so a caller cannot forget to pass it on.
 //
-// Errors wrap query.ErrDenied, query.ErrBehind, query.ErrNotYet, or a category of package event.
+// Errors wrap query.ErrDenied, query.ErrBehind, query.ErrTimeout, query.ErrNotYet, or a category of package event.
 package service
 
 import (

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -50,18 +51,19 @@ func (r *ActiveRead) Confirm() error {
 }
 
 // End confirms the query, and releases its quota. err points to the query's result, which End replaces if the
-// confirmation fails. That includes errors, because "not found" can be out of date, too.
+// confirmation fails. That includes errors, because "not found" can be out of date, too. If a server has
+// failed, End replaces the error with one that has the category of the cause.
 func (r *ActiveRead) End(err *error) {
 	defer r.release()
 
-	hasFailedAnyway := errors.Is(*err, event.ErrUnavailable) || errors.Is(*err, context.Canceled) ||
-		errors.Is(*err, context.DeadlineExceeded)
-	if hasFailedAnyway {
+	*err = explainFailedRead(*err)
+	_, isFailure := errors.AsType[*readoptions.Failure](*err)
+	if isFailure || errors.Is(*err, event.ErrUnavailable) || errors.Is(*err, context.Canceled) {
 		return
 	}
 
 	if unconfirmed := r.Confirm(); unconfirmed != nil {
-		*err = unconfirmed
+		*err = explainFailedRead(unconfirmed)
 	}
 }
 
@@ -79,7 +81,7 @@ func (s *Service) BeginRead(
 
 	ctx, release, err := s.admit(ctx, req, model)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, readstore.Explain(err)
 	}
 
 	read := &ActiveRead{release: release, isFilling: s.isFilling(model)}
@@ -123,8 +125,11 @@ func (s *Service) admit(
 	release, err := s.acquireQuota(ctx)
 	if err != nil {
 		cancel()
-		return nil, nil, fmt.Errorf("%w: too many concurrent queries of the caller or tenant: %w",
-			event.ErrUnavailable, err)
+		return nil, nil, &readoptions.Failure{
+			Category: event.ErrUnavailable,
+			Detail:   "You or your tenant have too many queries in progress.",
+			Cause:    fmt.Errorf("too many concurrent queries of the caller or tenant: %w", err),
+		}
 	}
 
 	// AfterFunc starts a goroutine, for which the next query would have to wait. So it is left to timeouts.

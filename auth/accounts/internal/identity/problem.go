@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
 // problem is an error in the form that is sent to clients (problem details, RFC 9457).
@@ -126,7 +127,7 @@ func problemOf(err error) *problem {
 	case errors.Is(err, event.ErrUnavailable),
 		errors.Is(err, context.DeadlineExceeded),
 		errors.Is(err, context.Canceled):
-		return httpserver.Unavailable("A server that this service depends on is unavailable; try again.")
+		return httpserver.Unavailable(readstore.Reason(err) + " Try again.")
 	}
 
 	return httpserver.InternalError()

@@ -11,8 +11,8 @@ import (
 )
 
 // explainUnusable returns the failure of Elasticsearch if that is why an index is incomplete or behind, and otherwise
-// err. PostgreSQL records only that an index has not advanced, which looks the same for a slow consumer and for a server
-// that is down. So explainUnusable asks the server. It takes up to indexTimeout, even if ctx has ended.
+// err. PostgreSQL records only that an index has not advanced, which looks the same for a slow consumer and for a
+// server that is down. So explainUnusable asks the server. It takes up to indexTimeout, even if ctx has ended.
 func (x Index) explainUnusable(ctx context.Context, err error) error {
 	_, isUnusable := errors.AsType[readstore.IndexError](err)
 	if !isUnusable && !errors.Is(err, readoptions.ErrBehind) {
