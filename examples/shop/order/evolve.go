@@ -2,8 +2,10 @@ package order
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
+	"github.com/cqrsflow/cqrsflow/examples/shop/money"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 )
@@ -21,12 +23,37 @@ func orderPlaced(s *State, e *orderv1.OrderPlaced) {
 
 func lineAdded(s *State, e *orderv1.LineAdded) {
 	s.Lines = append(s.Lines, cmp.Or(e.GetLine(), &orderv1.LineItem{}))
-	s.Total = e.GetOrderTotal()
+	updateTotal(s)
 }
 
 func lineRemoved(s *State, e *orderv1.LineRemoved) {
 	s.Lines = slices.DeleteFunc(s.Lines, func(l *orderv1.LineItem) bool { return l.GetSku() == e.GetSku() })
-	s.Total = e.GetOrderTotal()
+	updateTotal(s)
+}
+
+// updateTotal sets the total to the sum of the lines. The events must not supply the new total, because a query by
+// effective time can leave out the earlier events from which it was computed.
+//
+// The handlers have checked that the sum fits, but such a query can also leave out the removal of a line. As a fold
+// cannot fail, a sum that does not fit becomes the largest amount.
+func updateTotal(s *State) {
+	if s.Total == nil { // Without the order's currency, there is no total.
+		return
+	}
+
+	total := money.Amount{Currency: s.Total.GetCurrency()}
+	for _, line := range s.Lines {
+		amount, err := money.Of(line.GetTotal())
+		if err == nil {
+			total, err = total.Add(amount)
+		}
+		if err != nil {
+			total = money.Amount{Cents: math.MaxInt64, Currency: s.Total.GetCurrency()}
+			break
+		}
+	}
+
+	s.Total = total.Proto()
 }
 
 func orderPaid(s *State, e *orderv1.OrderPaid) {

@@ -1,6 +1,7 @@
 package order_test
 
 import (
+	"errors"
 	"flag"
 	"testing"
 
@@ -81,6 +82,26 @@ var lives = rapid.Custom(func(t *rapid.T) []command {
 	return append(usual[:n:n], rapid.SliceOfN(commands, 0, 20).Draw(t, "commands")...)
 })
 
+func requireTotalOfLines(t *rapid.T, s *order.State) {
+	total := money.Amount{Currency: s.GetTotal().GetCurrency()}
+	for _, l := range s.GetLines() {
+		amount, err := money.Of(l.GetTotal())
+		if err == nil {
+			total, err = total.Add(amount)
+		}
+		if errors.Is(err, money.ErrTooLarge) { // The removal of a huge line was left out.
+			return
+		}
+		if err != nil {
+			t.Fatalf("the lines have no sum: %v", err)
+		}
+	}
+
+	if s.GetStatus() != orderv1.OrderStatus_ORDER_STATUS_UNSPECIFIED && !proto.Equal(total.Proto(), s.GetTotal()) {
+		t.Fatalf("the total is %v, want the sum of the lines, %v", s.GetTotal(), total)
+	}
+}
+
 // The laws of every decider, and one more: an order's total is always the sum of its lines.
 func TestLaws(t *testing.T) {
 	reached := map[orderv1.OrderStatus]int{}
@@ -88,20 +109,17 @@ func TestLaws(t *testing.T) {
 		events := decidertest.Laws(t, order.Aggregate, lives.Draw(t, "life")...)
 		s := order.Aggregate.Fold(events...)
 		reached[s.GetStatus()]++
-		total := money.Amount{Currency: s.GetTotal().GetCurrency()}
-		for _, l := range s.GetLines() {
-			amount, err := money.Of(l.GetTotal())
-			if err == nil {
-				total, err = total.Add(amount)
-			}
-			if err != nil {
-				t.Fatal(err)
+		requireTotalOfLines(t, s)
+
+		// A query by effective time can leave out any event but the first.
+		var effective []proto.Message
+		for i, e := range events {
+			if i == 0 || rapid.Bool().Draw(t, "has happened") {
+				effective = append(effective, e)
 			}
 		}
 
-		if s.GetStatus() != orderv1.OrderStatus_ORDER_STATUS_UNSPECIFIED && !proto.Equal(total.Proto(), s.GetTotal()) {
-			t.Fatalf("the total is %v, the sum of the lines %v", s.GetTotal(), total)
-		}
+		requireTotalOfLines(t, order.Aggregate.Fold(effective...))
 	})
 	t.Logf("histories by status: %v", reached)
 

@@ -114,13 +114,11 @@ func addLine(c decider.CommandInfo, s *State, cmd *orderv1.AddLine) (decider.Eve
 		return nil, fmt.Errorf("the order's total: %w", err)
 	}
 
-	if total, err = total.Add(amount); err != nil {
+	if _, err := total.Add(amount); err != nil {
 		return nil, rejectAmount("line "+cmd.GetSku(), err)
 	}
 
-	return decider.Events{
-		&orderv1.LineAdded{Line: line, OrderTotal: total.Proto(), AddedAt: timestamppb.New(c.Time)},
-	}, nil
+	return decider.Events{&orderv1.LineAdded{Line: line, AddedAt: timestamppb.New(c.Time)}}, nil
 }
 
 func removeLine(c decider.CommandInfo, s *State, cmd *orderv1.RemoveLine) (decider.Events, error) {
@@ -128,35 +126,15 @@ func removeLine(c decider.CommandInfo, s *State, cmd *orderv1.RemoveLine) (decid
 		return nil, notNow(c, s, CodeAlreadyPaid)
 	}
 
-	removed := indexOf(s, cmd.GetSku())
 	switch {
-	case removed < 0:
+	case indexOf(s, cmd.GetSku()) < 0:
 		return nil, event.Reject(CodeLineNotFound, "order %s has no line with sku %s", c.Stream, cmd.GetSku())
 	case len(s.GetLines()) == 1:
 		return nil, event.Reject(CodeHasOneLine, "sku %s is the only line of order %s; cancel the order instead",
 			cmd.GetSku(), c.Stream)
 	}
 
-	total := money.Amount{Currency: s.GetTotal().GetCurrency()}
-	for i, line := range s.GetLines() {
-		if i == removed {
-			continue
-		}
-
-		amount, err := money.Of(line.GetTotal())
-		if err != nil {
-			return nil, fmt.Errorf("line %s: %w", line.GetSku(), err)
-		}
-
-		total, err = total.Add(amount)
-		if err != nil {
-			return nil, fmt.Errorf("line %s: %w", line.GetSku(), err)
-		}
-	}
-
-	return decider.Events{
-		&orderv1.LineRemoved{Sku: cmd.GetSku(), OrderTotal: total.Proto(), RemovedAt: timestamppb.New(c.Time)},
-	}, nil
+	return decider.Events{&orderv1.LineRemoved{Sku: cmd.GetSku(), RemovedAt: timestamppb.New(c.Time)}}, nil
 }
 
 // indexOf returns the index of the line with that sku, or -1.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -215,7 +216,7 @@ func TestPlaceRejected(t *testing.T) {
 func TestAddLine(t *testing.T) {
 	given(t, placed).
 		WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Name: "name of cup", Quantity: 3, Price: usd("0.5")})).
-		Then(&orderv1.LineAdded{Line: item("cup", 3, "1.50"), OrderTotal: usd("27.04"), AddedAt: day(2)}).
+		Then(&orderv1.LineAdded{Line: item("cup", 3, "1.50"), AddedAt: day(2)}).
 		ThenState(&orderv1.OrderState{
 			Status: orderv1.OrderStatus_ORDER_STATUS_PLACED, Customer: "ann", Total: usd("27.04"), PlacedAt: day(1),
 			Lines: []*orderv1.LineItem{item("cd", 2, "23.54"), item("pen", 1, "2.00"), item("cup", 3, "1.50")},
@@ -262,7 +263,7 @@ func TestTooManyLines(t *testing.T) {
 func TestRemoveLine(t *testing.T) {
 	one := given(t, placed).
 		WhenCommand(cmd(2, &orderv1.RemoveLine{Sku: "cd"})).
-		Then(&orderv1.LineRemoved{Sku: "cd", OrderTotal: usd("2.00"), RemovedAt: day(2)})
+		Then(&orderv1.LineRemoved{Sku: "cd", RemovedAt: day(2)})
 	one.ThenState(&orderv1.OrderState{
 		Status: orderv1.OrderStatus_ORDER_STATUS_PLACED, Customer: "ann", Total: usd("2.00"), PlacedAt: day(1),
 		Lines: []*orderv1.LineItem{item("pen", 1, "2.00")},
@@ -272,7 +273,7 @@ func TestRemoveLine(t *testing.T) {
 	one.WhenCommand(cmd(3, &orderv1.RemoveLine{Sku: "cd"})).ThenRejected(order.CodeLineNotFound)
 	// A removed line may be added again. A line in another currency may not, even if all earlier lines were removed.
 	one.WhenCommand(cmd(3, &orderv1.AddLine{Sku: "cd", Name: "name of cd", Quantity: 1, Total: usd("5")})).
-		Then(&orderv1.LineAdded{Line: item("cd", 1, "5.00"), OrderTotal: usd("7.00"), AddedAt: day(3)})
+		Then(&orderv1.LineAdded{Line: item("cd", 1, "5.00"), AddedAt: day(3)})
 	one.WhenCommand(cmd(3, &orderv1.AddLine{
 		Sku:      "cup",
 		Quantity: 1,
@@ -297,9 +298,9 @@ func TestPayShipDeliver(t *testing.T) {
 func TestPayAfterChanges(t *testing.T) {
 	given(t, placed).
 		WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Name: "name of cup", Quantity: 7, Price: usd("1.10")})).
-		Then(&orderv1.LineAdded{Line: item("cup", 7, "7.70"), OrderTotal: usd("33.24"), AddedAt: day(2)}).
+		Then(&orderv1.LineAdded{Line: item("cup", 7, "7.70"), AddedAt: day(2)}).
 		WhenCommand(cmd(3, &orderv1.RemoveLine{Sku: "cd"})).
-		Then(&orderv1.LineRemoved{Sku: "cd", OrderTotal: usd("9.70"), RemovedAt: day(3)}).
+		Then(&orderv1.LineRemoved{Sku: "cd", RemovedAt: day(3)}).
 		WhenCommand(cmd(4, &orderv1.PayOrder{})).
 		Then(&orderv1.OrderPaid{Customer: "ann", Total: usd("9.70"), Units: 8, PaidAt: day(4)})
 }
@@ -349,4 +350,16 @@ func TestNotACommand(t *testing.T) {
 	if _, rejected := errors.AsType[*event.Rejection](err); err == nil || rejected {
 		t.Errorf("an invalid amount led to %v", err)
 	}
+}
+
+// A query for day 21 folds the first and the last event. Old events still have an order_total, which must not count.
+func TestTotalOfAStateThatLeavesOutAnEvent(t *testing.T) {
+	first := &orderv1.OrderPlaced{
+		Lines: []*orderv1.LineItem{item("a", 1, "10.00")}, Total: usd("10.00"), PlacedAt: day(1),
+	}
+	added := &orderv1.LineAdded{Line: item("c", 1, "1.00"), OrderTotal: usd("16.00"), AddedAt: day(11)}
+	removed := &orderv1.LineRemoved{Sku: "a", OrderTotal: usd("5.00"), RemovedAt: day(11)}
+
+	assert.Equal(t, "11.00", order.Aggregate.Fold(first, added).GetTotal().GetAmount())
+	assert.Equal(t, "0.00", order.Aggregate.Fold(first, removed).GetTotal().GetAmount())
 }

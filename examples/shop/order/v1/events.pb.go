@@ -183,7 +183,7 @@ type LineAdded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The line.
 	Line *LineItem `protobuf:"bytes,1,opt,name=line,proto3" json:"line,omitempty"`
-	// Sum of the lines after this change.
+	// No longer written or read. Old events have the sum of the lines, which is wrong in a state that omits an event.
 	OrderTotal *v1.Money `protobuf:"bytes,2,opt,name=order_total,json=orderTotal,proto3" json:"order_total,omitempty"`
 	// When it was added (effective time).
 	AddedAt       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=added_at,json=addedAt,proto3" json:"added_at,omitempty"`
@@ -247,7 +247,7 @@ type LineRemoved struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The sku of the line.
 	Sku string `protobuf:"bytes,1,opt,name=sku,proto3" json:"sku,omitempty"`
-	// Sum of the lines after this change.
+	// No longer written or read. Old events have the sum of the lines, which is wrong in a state that omits an event.
 	OrderTotal *v1.Money `protobuf:"bytes,2,opt,name=order_total,json=orderTotal,proto3" json:"order_total,omitempty"`
 	// When it was removed (effective time).
 	RemovedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=removed_at,json=removedAt,proto3" json:"removed_at,omitempty"`
