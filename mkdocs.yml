@@ -80,6 +80,7 @@ nav:
           - guides/projections.md
           - guides/elasticsearch.md
           - guides/live.md
+          - guides/temporal-queries.md
           - guides/transactions.md
           - guides/sagas.md
           - guides/deadlines.md

@@ -55,12 +55,17 @@ func (r Reader[S]) State(ctx context.Context, id event.StreamID, options ...quer
 		return query.Row[S]{}, fmt.Errorf("read %s/%s: %w", read.typ.Name, id, wire.OneCategory(err))
 	}
 
-	return query.Row[S]{
+	row := query.Row[S]{
 		ID:      id,
 		Version: snapshot.Version,
 		State:   snapshot.State.(S),
 		Updated: snapshot.RecordedTime.UTC(),
-	}, nil
+	}
+	if snapshot.Omitted != nil {
+		row.Omitted = query.Omitted(*snapshot.Omitted)
+	}
+
+	return row, nil
 }
 
 // Events iterates over the events of a stream, oldest first. With [query.AfterVersion], it starts after that version.

@@ -151,7 +151,7 @@ type streamStateCmd struct {
 	streamFlags
 	Version     *int64    `xor:"at" help:"Print the state at this version."`
 	RecordedAt  time.Time `xor:"at" name:"recorded-at" help:"Print the state as it was recorded at this time (RFC 3339)."`
-	EffectiveAt time.Time `xor:"at" name:"effective-at" help:"Print the state that was effective at this time (RFC 3339), including events that were recorded later."`
+	EffectiveAt time.Time `xor:"at" name:"effective-at" help:"Print the state that was effective at this time (RFC 3339), including events that were recorded later. The output names earlier versions that this leaves out."`
 }
 
 func (c *streamStateCmd) Run(env *subcommand.Env) error {
@@ -177,6 +177,11 @@ func (c *streamStateCmd) Run(env *subcommand.Env) error {
 
 	return c.PrintData(env, response, func(w io.Writer) {
 		fmt.Fprintf(w, "version %d, recorded %s\n", response.Version, response.RecordedAt)
+		if response.Omitted != nil {
+			fmt.Fprintf(w, "leaves out %s, which happened after that time; the stream has never had this state\n",
+				response.Omitted)
+		}
+
 		var state any
 		if json.Unmarshal(response.State, &state) != nil {
 			fmt.Fprintf(w, "%s\n", response.State)

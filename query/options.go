@@ -54,7 +54,8 @@ func RecordedAt(t time.Time) Option {
 }
 
 // EffectiveAt makes Reader.State return the state as it was in the real world at time t (a bitemporal query). The state
-// includes all events that happened up to t, even if they were recorded later.
+// includes all events that happened up to t, even if they were recorded later. If that leaves out events before a
+// backdated one, the field Omitted of the [Row] names them.
 func EffectiveAt(t time.Time) Option {
 	return single("EffectiveAt", func(o *readoptions.Options) (err error) {
 		o.EffectiveAt, err = normalizeTime("EffectiveAt", t)

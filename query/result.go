@@ -36,6 +36,19 @@ type Row[S any] struct {
 	Updated time.Time
 	// Highlights contains the passages that match a [Search], as HTML, by field name.
 	Highlights map[string][]string
+	// Omitted describes the events before Version that State does not include. It is zero unless the state was read
+	// with [EffectiveAt].
+	Omitted Omitted
+}
+
+// Omitted describes the events that a state leaves out, because they happened after the time of [EffectiveAt], although
+// the state includes a later event of the stream, which was backdated. The stream has never had such a state, and the
+// backdated event was decided on a state that included the omitted events.
+type Omitted struct {
+	// Count is the number of omitted events.
+	Count int64
+	// Versions contains the versions of the first 100 of them, in ascending order.
+	Versions []event.Version
 }
 
 // Counts describes the streams that match the filters of a read.

@@ -51,6 +51,16 @@ type Snapshot struct {
 	Version event.Version
 	// RecordedTime is when the event with that version was recorded.
 	RecordedTime time.Time
+	// Omitted is nil unless the state was read as of an effective time, and lacks events before Version.
+	Omitted *Omitted
+}
+
+// Omitted describes the events that a state lacks although it includes a later one.
+type Omitted struct {
+	// Count is the number of these events.
+	Count int64
+	// Versions contains the versions of the first of them, in ascending order.
+	Versions []event.Version
 }
 
 // EmptySnapshot returns the snapshot of a stream without events.

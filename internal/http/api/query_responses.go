@@ -2,6 +2,9 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -34,9 +37,35 @@ type StatePage struct {
 
 // StateAt is the state of an aggregate at some version.
 type StateAt struct {
-	Version    int64           `json:"version" doc:"Version of the last event that the state includes."`
-	RecordedAt string          `json:"recordedAt" format:"date-time" doc:"When that event was appended."`
-	State      json.RawMessage `json:"state"`
+	Version    int64            `json:"version" doc:"Version of the last event that the state includes."`
+	RecordedAt string           `json:"recordedAt" format:"date-time" doc:"When that event was appended."`
+	Omitted    *OmittedVersions `json:"omitted,omitempty" doc:"Present if the state leaves out earlier versions, which happened after effectiveAt, but includes a backdated event that follows them. The aggregate has never had such a state."`
+	State      json.RawMessage  `json:"state"`
+}
+
+// OmittedVersions describes the events that a state leaves out before its own version.
+type OmittedVersions struct {
+	Count    int64   `json:"count" doc:"Number of omitted events."`
+	Versions []int64 `json:"versions" doc:"The versions of the first 100 of them, in ascending order." nullable:"false"`
+}
+
+// String returns a phrase such as "2 earlier versions (4, 7)".
+func (o *OmittedVersions) String() string {
+	versions := make([]string, len(o.Versions))
+	for i, version := range o.Versions {
+		versions[i] = strconv.FormatInt(version, 10)
+	}
+
+	if o.Count > int64(len(o.Versions)) {
+		versions = append(versions, "…")
+	}
+
+	list := strings.Join(versions, ", ")
+	if o.Count == 1 {
+		return "the earlier version " + list
+	}
+
+	return fmt.Sprintf("%d earlier versions (%s)", o.Count, list)
 }
 
 // EventList is a page of events.

@@ -20,7 +20,7 @@ type At struct {
 	// EffectiveAt selects the state as it was at that time, according to what is known now. It folds all events that
 	// happened by then, in the order of their versions. A backdated event is included even if an event that it depends
 	// on is not, so an order can appear shipped but not yet paid. Before the time of its first event, a stream has no
-	// state, except for aggregates with decider.NoCreationEvent.
+	// state, except for aggregates with decider.NoCreationEvent. The snapshot's field Omitted names such gaps.
 	EffectiveAt time.Time
 }
 
@@ -39,6 +39,29 @@ func (a At) addConditions(w *where) {
 // includes reports whether an event had happened by EffectiveAt. It is true if EffectiveAt is not set.
 func (a At) includes(e *event.Envelope) bool {
 	return a.EffectiveAt.IsZero() || !e.Time.After(a.EffectiveAt)
+}
+
+// maxOmittedVersions limits the versions that a snapshot lists as omitted, because a stream can be very long.
+const maxOmittedVersions = 100
+
+// gaps finds the events that a fold leaves out before an event that it includes.
+type gaps struct {
+	// skipped describes all events that were left out so far, and omitted those that an included event follows.
+	skipped aggregates.Omitted
+	omitted *aggregates.Omitted
+}
+
+func (g *gaps) skip(version event.Version) {
+	g.skipped.Count++
+	if len(g.skipped.Versions) < maxOmittedVersions {
+		g.skipped.Versions = append(g.skipped.Versions, version)
+	}
+}
+
+func (g *gaps) include() {
+	if g.skipped.Count > 0 {
+		g.omitted = new(g.skipped)
+	}
 }
 
 // EventError means that this version of the program cannot read an event.
@@ -118,6 +141,7 @@ func (h *History) State(
 	defer rows.Close()
 	cachedVersion := snapshot.Version
 	lastVersion := cachedVersion
+	var found gaps
 	for rows.Next() {
 		var envelope event.Envelope
 		if err := scanEnvelope(rows, &envelope); err != nil {
@@ -136,9 +160,11 @@ func (h *History) State(
 				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, readoptions.ErrNotYet)
 			}
 
+			found.skip(envelope.Version)
 			continue
 		}
 
+		found.include()
 		cacheable = cacheable && !personal.IsEncrypted(envelope.Data)
 		if err := events.Add(ctx, &envelope); err != nil {
 			return aggregates.Snapshot{}, err
@@ -172,6 +198,7 @@ func (h *History) State(
 	}
 
 	if snapshot.Version > 0 && snapshot.Version >= at.Version {
+		snapshot.Omitted = found.omitted
 		return snapshot, nil
 	}
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
@@ -87,8 +88,22 @@ func (h *Handler) GetState(call *api.Call) error {
 	return call.WriteTagged("", api.StateAt{
 		Version:    int64(snapshot.Version),
 		RecordedAt: api.FormatTime(snapshot.RecordedTime),
+		Omitted:    renderOmitted(snapshot.Omitted),
 		State:      state,
 	})
+}
+
+func renderOmitted(omitted *aggregates.Omitted) *api.OmittedVersions {
+	if omitted == nil {
+		return nil
+	}
+
+	rendered := &api.OmittedVersions{Count: omitted.Count}
+	for _, version := range omitted.Versions {
+		rendered.Versions = append(rendered.Versions, int64(version))
+	}
+
+	return rendered
 }
 
 // hideTarget removes the target of a transaction (the stream that it was sent to) from a rendered event, unless the

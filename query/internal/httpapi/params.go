@@ -42,7 +42,8 @@ var (
 			"date-time"),
 		api.FormattedParam("effectiveAt",
 			"The state at this time, according to current knowledge. It is built from the events that had happened "+
-				"by then, in the order of the stream.", "date-time"),
+				"by then, in the order of the stream. If that leaves out events before a backdated one, the "+
+				"field omitted names them.", "date-time"),
 	}
 )
 

@@ -36,6 +36,18 @@ func (b *fixture) stream(note string) {
 		{"type":"order.v2.OrderAnnotated","sequence":2,"time":"2026-05-01T10:00:00Z","recordedTime":"2026-05-01T10:00:00Z","causationId":"c/2","principal":` + string(text) + `,"correlationId":` + string(text) + `,"data":{"text":` + string(text) + `}}]}`
 }
 
+func TestStateAtATimeNamesItsOmittedVersions(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	b.stream("ring twice")
+	const page = "/console/streams/order/o-1?at=2026-05-01&as=effective"
+	expectAbsent(t, b.get(page), "leaves out")
+
+	b.api.responses["/v1/orders/o-1/state?effectiveAt=2026-05-01T23%3A59%3A59.999999Z"] = `{"version":4,"state":{},
+		"omitted":{"count":2,"versions":[2,3]}}`
+	expectPage(t, b.get(page), http.StatusOK, "leaves out 2 earlier versions (2, 3)")
+}
+
 // Text in events is shown, but never runs as HTML or script.
 func TestHostileContentIsText(t *testing.T) {
 	b := newFixture(t)

@@ -53,6 +53,7 @@ func (e *streamEvent) Backdated() bool { return e.RecordedTime.Sub(e.Time) > tim
 type stateAt struct {
 	Version    int64
 	RecordedAt time.Time
+	Omitted    *api.OmittedVersions
 	State      json.RawMessage
 }
 
@@ -80,6 +81,8 @@ type streamData struct {
 	// events happened, rather than when they were recorded.
 	At        time.Time
 	Effective bool
+	// Omitted names the versions before Version that the state at an effective time leaves out, or is nil.
+	Omitted *api.OmittedVersions
 	// With is the version that Version is compared with side by side, or 0.
 	With   int64
 	Note   string // a message about the selected version or time
@@ -238,6 +241,7 @@ func (c *call) stream() error {
 	}
 
 	data.Version = chosen.Version
+	data.Omitted = chosen.Omitted
 	data.From = firstListed(data.Version, data.Latest)
 
 	var before stateAt // the state that the chosen state is compared with
