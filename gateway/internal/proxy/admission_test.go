@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -104,6 +105,9 @@ func TestWaitingRequestsHaveSeparateSlots(t *testing.T) {
 	got.expectProblem(t, 503, "unavailable")
 	if got.header.Get("Retry-After") != "1" {
 		t.Errorf("one more that waits: %s", got)
+	}
+	if !strings.Contains(got.String(), "Too many requests are in progress") {
+		t.Errorf("the response is %s, want the limit as its cause", got)
 	}
 }
 
