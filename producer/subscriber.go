@@ -38,7 +38,8 @@ func errorForSubscriber(caused *causation.Call, kind event.Kind, err error) erro
 
 	refusal := errors.New(err.Error()) // hides the rejection
 	if !showsThatIDIsUnused(kind, rejection.Code) {
-		refusal = fmt.Errorf("%w (an earlier attempt may have been accepted)", refusal)
+		refusal = fmt.Errorf("%w (if this call is a retry, the command of an earlier call may have been accepted)",
+			refusal)
 	}
 
 	switch {

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
@@ -107,6 +109,20 @@ func TestSpoofedHeaders(t *testing.T) {
 			t.Errorf("%s: it comes from %s, %v", name, e.Remote, e.Header["X-Forwarded-For"])
 		}
 	}
+}
+
+// The request of a client that has sent no key has no earlier attempts, of which a problem would have to warn.
+func TestAGeneratedKeyIsNoSignOfARetry(t *testing.T) {
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
+		c.Table.Routes[0].Command = true
+	})
+	generated := f.send("POST", "/x", "{}").echo(t).Header
+	assert.NotEmpty(t, generated.Get("Idempotency-Key"))
+	assert.Equal(t, "true", generated.Get("Cqrs-Generated-Key"))
+
+	chosen := f.send("POST", "/x", "{}", "Idempotency-Key", "k", "Cqrs-Generated-Key", "true").echo(t).Header
+	assert.Empty(t, chosen.Get("Cqrs-Generated-Key"))
 }
 
 // A client cannot use Connection to remove headers. Without its Idempotency-Key, every retry would be a new command.

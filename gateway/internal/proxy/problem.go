@@ -51,7 +51,7 @@ func unavailable() *problem {
 
 // outcomeUnknown returns the 504 for a request that was forwarded and may have been accepted.
 func outcomeUnknown(commandID string) *problem {
-	advice := "Send it again with the same Idempotency-Key."
+	advice := "Send it again with its commandId as the Idempotency-Key."
 	if commandID == "" {
 		advice = "Check whether it was accepted before you send it again."
 	}

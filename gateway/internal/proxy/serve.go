@@ -258,6 +258,7 @@ func (g *Gateway) prepare(call *call) {
 	if call.route.Command && len(header.Values("Idempotency-Key")) == 0 {
 		call.commandID = uuid.Must(uuid.NewV7()).String()
 		header.Set("Idempotency-Key", call.commandID)
+		header.Set(httpserver.GeneratedKeyHeader, "true")
 	}
 
 	if !call.route.Public {

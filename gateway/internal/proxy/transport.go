@@ -63,6 +63,10 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 
 		r = call.cloneForRetry(r)
+		if maybeAccepted { // the key is no longer unused
+			r.Header.Del(httpserver.GeneratedKeyHeader)
+		}
+
 		u.gateway.signRequest(call, r) // the signature of the last attempt may have expired
 	}
 }

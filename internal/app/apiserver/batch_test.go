@@ -207,6 +207,22 @@ func TestARefusalBeforeTheProcessorLeavesEarlierAttemptsOpen(t *testing.T) {
 	assert.Contains(t, f.do(http.MethodPost, "/v1/commands", line, "Content-Type", ndjson).body, "earlierAttempts")
 }
 
+func TestARequestThatCannotBeARetryIsNotWarnedOfEarlierAttempts(t *testing.T) {
+	f := newFixture(t)
+	const path = "/v1/orders/o1/pay"
+	const line = `{"aggregate":"order","id":"o1","command":"pay","commandId":"once:k"}`
+	for name, body := range map[string]string{
+		"the gateway has generated the key": f.do(http.MethodPost, path, `{"misspelt":1}`,
+			"Idempotency-Key", "k", "Cqrs-Generated-Key", "true").want(400).body,
+		"the key is invalid":           f.do(http.MethodPost, path, "{}", "Idempotency-Key", "once:k").want(400).body,
+		"the key of a line is invalid": f.do(http.MethodPost, "/v1/commands", line, "Content-Type", ndjson).body,
+		"a batch has no key":           f.do(http.MethodPost, "/v1/commands", "", "Idempotency-Key", "k").want(400).body,
+		"a query changes nothing":      f.do(http.MethodGet, "/v1/nothing", "", "Idempotency-Key", "k").want(404).body,
+	} {
+		assert.NotContains(t, body, "earlier", name)
+	}
+}
+
 func TestAClientCannotChooseAPermanentID(t *testing.T) {
 	f := newFixture(t)
 	assert.Contains(t, f.do(http.MethodPost, "/v1/orders/o1/pay", "{}", "Idempotency-Key", "once:k").want(400).body,

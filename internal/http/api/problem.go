@@ -40,12 +40,21 @@ type Problem struct {
 
 	// header contains additional headers of the response. See WithHeader.
 	header http.Header
+	// isAboutKey is true if the idempotency key itself is refused, so that no command with it can have been accepted.
+	isAboutKey bool
+}
+
+// MalformedKey is like Malformed, for an idempotency key with which no request is ever accepted.
+func MalformedKey(field, message string) *Problem {
+	problem := Malformed(field, message)
+	problem.isAboutKey = true
+	return problem
 }
 
 // NoteEarlierAttempts completes the problem of a request with an idempotency key. Only the processor knows whether the
 // key has been used, so any other refusal says nothing about that.
 func (p *Problem) NoteEarlierAttempts() {
-	if p.Outcome == "" && p.Accepted == nil && p.Code != CodeUnknownOutcome {
+	if p.Outcome == "" && p.Accepted == nil && p.Code != CodeUnknownOutcome && !p.isAboutKey {
 		p.EarlierAttempts, p.Detail = httpserver.WithEarlierAttempts(p.Detail)
 	}
 }
@@ -269,7 +278,8 @@ var ProblemKinds = []ProblemKind{
 		CodeUnknownOutcome,
 		504,
 		"Outcome unknown",
-		"The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key, or get its " +
+		"The command was sent, but there is no outcome yet. Send it again with its commandId as the " +
+			"Idempotency-Key, or get its " +
 			"outcome by its ID.",
 	},
 }

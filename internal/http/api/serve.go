@@ -130,7 +130,7 @@ func (s *Server) writeProblem(call *Call, out *httpserver.ResponseRecorder, err 
 		panic(http.ErrAbortHandler)
 	}
 
-	if httpserver.HasIdempotencyKey(call.Request) {
+	if httpserver.MayBeRetry(call.Request) {
 		problem.NoteEarlierAttempts()
 	}
 

@@ -30,7 +30,7 @@ type Problem struct {
 	Errors []event.FieldError `json:"errors,omitempty"`
 	// CommandID is the ID of the command that the problem is about.
 	CommandID string `json:"commandId,omitempty"`
-	// EarlierAttempts is set by Write if the request has an idempotency key.
+	// EarlierAttempts is set by Write if the request may be a retry (see MayBeRetry).
 	EarlierAttempts string `json:"earlierAttempts,omitempty"`
 
 	// header contains additional headers of the response. cause appears only in logs.
@@ -78,21 +78,30 @@ func (p *Problem) Because(err error) *Problem {
 	return p
 }
 
-// HasIdempotencyKey reports whether a request may be the retry of a command.
-func HasIdempotencyKey(r *http.Request) bool { return r.Header.Get("Idempotency-Key") != "" }
+// GeneratedKeyHeader marks a request whose Idempotency-Key the gateway has just generated, so that no earlier request
+// can have had that key.
+const GeneratedKeyHeader = "Cqrs-Generated-Key"
+
+// MayBeRetry reports whether a request may be the retry of a command, because its client has chosen an idempotency key.
+func MayBeRetry(r *http.Request) bool {
+	isQuery := r.Method == http.MethodGet || r.Method == http.MethodHead
+	return !isQuery && r.Header.Get("Idempotency-Key") != "" && r.Header.Get(GeneratedKeyHeader) == ""
+}
+
+// EarlierAttemptsWarning is the text that WithEarlierAttempts appends to the detail of a problem.
+const EarlierAttemptsWarning = " (If this request is a retry, an earlier attempt may have been accepted.)"
 
 // WithEarlierAttempts returns the members earlierAttempts and detail for a retry that has got no decision. Its sender
 // must not conclude that the first attempt has failed.
 func WithEarlierAttempts(detail string) (earlierAttempts, longerDetail string) {
-	const warning = " (An earlier request with this idempotency key may have been accepted.)"
-	return "unknown", strings.TrimSpace(detail + warning)
+	return "unknown", strings.TrimSpace(detail + EarlierAttemptsWarning)
 }
 
 // Write sends the problem as the response. Nothing may have been written to w before.
 func (p Problem) Write(w http.ResponseWriter, r *http.Request, traceID string) {
 	p.TraceID = traceID
 	p.Instance = r.URL.EscapedPath()
-	if HasIdempotencyKey(r) {
+	if MayBeRetry(r) {
 		p.EarlierAttempts, p.Detail = WithEarlierAttempts(p.Detail)
 	}
 

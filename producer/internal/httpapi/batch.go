@@ -46,7 +46,7 @@ type result struct {
 func (h *Handler) SendBatch(call *api.Call) error {
 	for _, refused := range singleCommandHeaders {
 		if call.Request.Header.Get(refused.header) != "" {
-			return api.Malformed(refused.header,
+			return api.MalformedKey(refused.header,
 				"a batch does not accept this header; set "+refused.field+" on each line instead")
 		}
 	}

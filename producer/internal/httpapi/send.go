@@ -291,10 +291,10 @@ func (h *Handler) readCommand(call *api.Call, prefer api.Preferences) (submissio
 // checkKey returns a problem about a header or a field unless a client may choose an idempotency key.
 func checkKey(name, key string) error {
 	if wire.CheckCommandID(key) != nil {
-		return api.Malformed(name, "it must be 1 to 64 printable ASCII characters")
+		return api.MalformedKey(name, "it must be 1 to 64 printable ASCII characters")
 	}
 	if wire.IsPermanentID(key) {
-		return api.Malformed(name,
+		return api.MalformedKey(name,
 			"it must not begin with "+reads.Quote(wire.PermanentPrefix)+", which is reserved")
 	}
 
@@ -472,7 +472,8 @@ func commandProblem(id string, err error) error {
 	switch {
 	case errors.Is(err, event.ErrOutcomeUnknown):
 		problem = api.NewProblem(api.CodeUnknownOutcome,
-			"The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key.")
+			"The command was sent, but there is no outcome yet. Send it again with its commandId as the "+
+				"Idempotency-Key.")
 	case api.IsUnavailable(err):
 		problem = api.NewProblem(api.CodeUnavailable, "The command was not published. Send it again.").
 			WithHeader("Retry-After", "1")

@@ -11,6 +11,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 const hostile = `<script>alert(1)</script>"'><img src=x onerror=alert(2)>`
@@ -653,6 +657,26 @@ func TestSendACommand(t *testing.T) {
 		!strings.Contains(p.body, "must be a number") {
 		t.Errorf("not a number: %d\n%s", p.status, p.body)
 	}
+}
+
+func TestOnlyAFormThatMayHaveBeenAcceptedWarnsOfEarlierAttempts(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	form := url.Values{"aggregate": {"order"}, "command": {"pay"}, "id": {"o-1"}, "key": {"k"}}
+	const path = "/v1/orders/o-1/pay"
+	const refused = `400 {"status":400,"detail":"No.` + httpserver.EarlierAttemptsWarning + `"}`
+
+	b.api.responses[path] = refused
+	first := b.post("/console/send", form).body
+	assert.NotContains(t, first, "earlier attempt")
+	assert.NotContains(t, first, `name="retry"`)
+
+	b.api.responses[path] = `504 {"status":504,"code":"outcome_unknown","commandId":"k"}`
+	assert.Contains(t, b.post("/console/send", form).body, `name="retry" value="yes"`)
+
+	b.api.responses[path] = refused
+	form.Set("retry", "yes")
+	assert.Contains(t, b.post("/console/send", form).body, "earlier attempt")
 }
 
 // Enter presses the first button of a form, which must be the one that sends it.

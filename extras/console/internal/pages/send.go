@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // sendData is the data of the page that sends commands.
@@ -25,6 +27,8 @@ type sendData struct {
 	Path      string // the API path that the command is sent to
 	// Back is true if the user returns to the stream's page after an accepted command.
 	Back bool
+	// IsRetry is true if the form has been sent with the same key before, and the outcome has remained unknown.
+	IsRetry bool
 }
 
 // sendPage shows the form of a command. Even a command without fields needs the form, because following a link must not
@@ -64,6 +68,7 @@ func (c *call) sendData(params url.Values) (*sendData, error) {
 		Expected: strings.TrimSpace(params.Get("expected")),
 		Key:      params.Get("key"),
 		Back:     params.Get("back") != "",
+		IsRetry:  params.Get("retry") != "",
 	}
 	if data.Key == "" {
 		data.Key = newKey()
@@ -122,6 +127,11 @@ func (c *call) send() error {
 	switch result := data.Outcome; {
 	case result == nil:
 		status = min(data.Problem.Status, http.StatusInternalServerError)
+		if !data.IsRetry { // The API cannot know that the console has generated the key.
+			data.Problem.Detail = strings.TrimSuffix(data.Problem.Detail, httpserver.EarlierAttemptsWarning)
+		}
+
+		data.IsRetry = data.IsRetry || data.Problem.Status == http.StatusGatewayTimeout
 	case data.Back: // the form came from the stream's page, which shows the result best
 		done := "sent"
 		if len(result.Events) == 0 {
@@ -132,6 +142,7 @@ func (c *call) send() error {
 			url.PathEscape(data.ID), result.Version, done))
 	default:
 		data.Key = newKey() // submitting the form again sends a new command
+		data.IsRetry = false
 	}
 
 	return c.renderSend(data, status)
