@@ -135,9 +135,12 @@ func WithAllStates() CommandOption {
 // command of a reactor: it continues the event's correlation ID, metadata and trace, and a caller who awaits an event
 // finds the command's events. The command gets a permanent ID from the subscriber, the event and the stream:
 //
-//   - If an earlier call for the same event has sent a command to the stream, and that command has appended events, it
-//     remains the only one. Do returns no error, and Result.Replayed is true. If the two commands are known to differ,
-//     the Result has no state and no events.
+//   - If an earlier call for the same event has sent the same command to the stream, and that command was accepted, it
+//     is not executed again. Do returns no error, and Result.Replayed is true.
+//   - If the earlier call has sent a different command, the new one is not executed. Do returns an error, and the event
+//     becomes a dead letter. So each attempt must send the same command, or give each command its own
+//     [WithIdempotencyKey]. If the two can no longer be compared, the new one counts as a repetition, and
+//     Result.Uncompared is true.
 //   - Each further command to the same stream needs [WithIdempotencyKey]. So does every command of a call that returns
 //     [consumers.Continue].
 //
@@ -330,19 +333,8 @@ func (c *Client[S]) exchange(
 		return result, last, err
 	}
 
-	isReused := outcome.Code == wire.CodeCommandIDReused
-	if isClaimed && (isReused || outcome.Kind == event.Accepted) {
+	if isClaimed && outcome.Kind == event.Accepted {
 		causation.FromContext(ctx).Accepted(cmd.Address())
-	}
-
-	switch {
-	case !isClaimed || !isReused:
-	case events != nil:
-		return result, last, errDifferentAwait
-	default:
-		result.Kind = event.Accepted
-		result.Replayed = true
-		return result, last, nil
 	}
 
 	// Other errors of the state are ignored, because they would make an accepted command appear to have failed.

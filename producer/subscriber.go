@@ -15,11 +15,10 @@ var errIDInSubscriber = consumers.DeadLetter(fmt.Errorf("%w: a subscriber cannot
 	"commands get permanent IDs from its event; remove the option, or use producer.WithIdempotencyKey",
 	event.ErrInvalid))
 
-// errDifferentAwait is the error for a subscriber that awaits the events of a command that it cannot repeat.
-var errDifferentAwait = consumers.DeadLetter(fmt.Errorf("%w: the command differs from the one that an earlier call "+
-	"for this event has sent, so the events of that command cannot be awaited; derive the command from the event "+
-	"alone",
-	event.ErrInvalid))
+// differentCommandAdvice completes the error of a command whose ID an earlier call has used for another command.
+const differentCommandAdvice = "an earlier call for this event has sent a different command to the stream, so this " +
+	"one was not carried out: each attempt must send the same command, or give each command its own " +
+	"producer.WithIdempotencyKey"
 
 // errorForSubscriber returns the error that a handler gets for a command whose outcome has a kind, or 0 if it has none.
 // A rejection ends the call.
@@ -37,6 +36,11 @@ func errorForSubscriber(caused *causation.Call, kind event.Kind, err error) erro
 	}
 
 	refusal := errors.New(err.Error()) // hides the rejection
+	if rejection.Code == wire.CodeCommandIDReused {
+		// A retry could send the earlier command again, or come too late to be compared, and would then count as done.
+		return caused.Refuse(consumers.DeadLetter(fmt.Errorf("%w; %s", refusal, differentCommandAdvice)))
+	}
+
 	if !showsThatIDIsUnused(kind, rejection.Code) {
 		refusal = fmt.Errorf("%w (if this call is a retry, the command of an earlier call may have been accepted)",
 			refusal)
@@ -68,7 +72,7 @@ var (
 	// lastingCodes do not depend on a state that can change.
 	lastingCodes = []string{
 		wire.CodeStreamDeleted, wire.CodeInvalid, wire.CodeInvalidDataSubject, wire.CodeMalformed,
-		wire.CodeCommandIDReused, wire.CodeEventTooLarge, wire.CodeTransactionTooLarge, wire.CodeOutsideBoundary,
+		wire.CodeEventTooLarge, wire.CodeTransactionTooLarge, wire.CodeOutsideBoundary,
 		wire.CodeOutsideKey, wire.CodeStepOnly, wire.CodeTenantRequired, wire.CodeRejectedByOperator,
 	}
 )

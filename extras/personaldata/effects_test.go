@@ -28,7 +28,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -224,17 +223,14 @@ func TestSubscriberReadsTheStateBeforeAnErasure(t *testing.T) {
 	assert.Equal(t, "Ada", <-names)
 }
 
-func TestASubscribersCommandForAnErasedEventIsARepetition(t *testing.T) {
+func TestASubscribersCommandForAnErasedEventIsNotCarriedOutAgain(t *testing.T) {
 	t.Parallel()
 	guests := new(effects).guests()
 	results := make(chan error, 10)
-	var isRepetition atomic.Bool
 	register := func(ctx context.Context, _ *event.Recorded, booked *hotelv1.Booked) error {
 		client, err := cqrsflow.Client(cqrsflow.FromContext(ctx), guests)
 		if err == nil {
-			var result producer.Result[*hotelv1.Guest]
-			result, err = client.Do(ctx, "payee", &hotelv1.Register{Name: booked.Contact.GetName()})
-			isRepetition.Store(result.Replayed)
+			_, err = client.Do(ctx, "payee", &hotelv1.Register{Name: booked.Contact.GetName()})
 		}
 
 		results <- err
@@ -258,8 +254,8 @@ func TestASubscribersCommandForAnErasedEventIsARepetition(t *testing.T) {
 	redone, err := admin.Redo(asOperator(t), jobs.RedoRequest{Consumer: "payments", Events: plan.Events})
 	require.NoError(t, err)
 	require.Empty(t, redone.Skipped)
-	require.NoError(t, <-results)
-	assert.True(t, isRepetition.Load())
+	require.ErrorContains(t, <-results, "command_id_reused", "without the name, it is a different command")
+	assert.Contains(t, awaitDeadLetters(t, s.App, "payments")[0].Error, "each attempt must send the same command")
 }
 
 func TestErasureDoesNotChangeEffects(t *testing.T) {

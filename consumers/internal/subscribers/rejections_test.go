@@ -165,3 +165,52 @@ func TestARefusalDuringAnUpdateIsRetried(t *testing.T) {
 	f.finish(calling(func(ctx context.Context, _ int32) error { return b.pay(ctx, "target") }))
 	assert.Equal(t, []event.StreamID{"target"}, b.paid())
 }
+
+// The first call sends one command and fails. Its retry sends another one, which the processor does not carry out.
+func TestADifferentCommandInARetryIsADeadLetter(t *testing.T) {
+	for name, tc := range map[string]struct {
+		option producer.CommandOption
+		result func(refusal error) error
+	}{
+		"the handler returns the error": {result: func(refusal error) error { return refusal }},
+		"the handler ignores the error": {result: func(error) error { return nil }},
+		"the handler asks for a retry":  {result: consumers.Later},
+		"the commands have one key":     {option: producer.WithIdempotencyKey("charge"), result: consumers.Later},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, b := newFixture(t), newBank(t)
+			b.answer = func(wire.Command) wire.Outcome {
+				b.answer = func(wire.Command) wire.Outcome {
+					return wire.Outcome{Kind: event.Invalid, Code: wire.CodeCommandIDReused}
+				}
+				return wire.Outcome{Kind: event.Accepted}
+			}
+			w := calling(func(ctx context.Context, call int32) error {
+				err := b.pay(ctx, "target", tc.option)
+				if call == 1 {
+					return errors.Join(err, errPartner)
+				}
+
+				assert.Error(t, err, "the result of the different command")
+				return tc.result(err)
+			})
+			w.retryFor = time.Hour
+			f.ship("a")
+			f.run(w, consumers.Start)
+
+			reason := f.awaitDeadLetter().Error
+			assert.Regexp(t, "command_id_reused.*same command.*WithIdempotencyKey", reason)
+			assert.NotContains(t, reason, "may have been accepted")
+		})
+	}
+}
+
+func TestARepetitionThatCannotBeComparedIsDone(t *testing.T) {
+	t.Parallel()
+	f, b := newFixture(t), newBank(t)
+	b.answer = func(wire.Command) wire.Outcome {
+		return wire.Outcome{Kind: event.Accepted, Replayed: true, Uncompared: true}
+	}
+	f.finish(calling(func(ctx context.Context, _ int32) error { return b.pay(ctx, "target") }))
+}

@@ -89,8 +89,8 @@ func (c *Call) KeyedID(command *wire.Command, key string) string {
 }
 
 // Claim returns the ID for a command without an idempotency key. The ID depends on the event and on the command's
-// stream, but not on its type or body. So if a repeated call sends another command, the one that was accepted first
-// remains.
+// stream, but not on its type or body. So if a repeated call sends another command, the processor refuses it, and
+// the event has only one effect on the stream.
 //
 // For the same reason, a call can send only one such command to each stream: in a
 // repeated call, one command would be mistaken for a repetition of the other. The error for a further command wraps
