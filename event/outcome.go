@@ -54,7 +54,7 @@ type Outcome struct {
 
 	Kind Kind
 	// Code is a stable identifier for programs, and Message is an explanation for people. Both are empty if the command
-	// was accepted.
+	// was accepted, except for the Message that explains Uncompared.
 	Code    string
 	Message string
 	// Fields lists the fields of the command that caused a rejection.
@@ -71,7 +71,9 @@ type Outcome struct {
 	// Replayed is true if the command is a repetition of a command that was already accepted.
 	Replayed bool
 	// Uncompared is true if a repetition was recognized only by its ID, so that its content may differ from that of the
-	// accepted command. That happens after the deduplication window, and after a restore of personal data.
+	// accepted command. That happens after the deduplication window, after a restore of personal data, and if the
+	// outcome of the accepted command was lost. The repetition has not been executed, and Events are those of the
+	// accepted command.
 	Uncompared bool
 
 	// CorrelationID is shared by a client's command and by all events and commands that result from it.

@@ -140,12 +140,13 @@ func (f *flow) byHTTP() {
 
 	a = f.Do(f.t, http.MethodPost, "/v1/orders/http-1/annotate", `{"text":"gift"}`, "Prefer: respond-async",
 		"Idempotency-Key: note")
-	if where := a.Header.Get("Location"); a.Status != 202 || where != "/v1/orders/http-1/commands/note" {
+	where := a.Header.Get("Location")
+	if a.Status != 202 || !strings.HasPrefix(where, "/v1/orders/http-1/commands/note?offset=") {
 		f.t.Fatalf("got %s, want 202 with the command's URL in Location", a)
 	}
 
 	poll.Eventually(f.t, harness.Timeout, "the outcome can be queried", func() error {
-		if a := f.Do(f.t, http.MethodGet, "/v1/orders/http-1/commands/note", ""); a.Status != 200 {
+		if a := f.Do(f.t, http.MethodGet, where, ""); a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
 

@@ -9,6 +9,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 )
 
+// UncomparedMessage is the Message of an outcome with Uncompared. No other accepted command has a message.
+const UncomparedMessage = "a command with this ID was accepted earlier, so this one was not executed; the two can " +
+	"no longer be compared, so check that the earlier one did what you intend"
+
 // StreamState describes a stream, other than the target, on which a transaction ran a step. Version and State have the
 // same meaning as in [Outcome].
 type StreamState struct {

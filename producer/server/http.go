@@ -53,10 +53,12 @@ func outcomeRoutes(commands *httpapi.Handler) (routes documents.Operations) {
 	})
 
 	content := api.ChoiceParam("content", "With `true`, the response also contains the command itself.", "true")
+	offset := api.TextParam("offset", "Selects one of the requests with this ID, as in the header Location of a 202. "+
+		"The default is the request that was accepted, or else the last one.")
 	routes.Add(documents.DescribeOutcome, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/commands/{commandId}",
-		Query:  []api.QueryParam{content},
+		Query:  []api.QueryParam{content, offset},
 		Handle: commands.GetOutcome,
 	})
 	return routes

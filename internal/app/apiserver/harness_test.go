@@ -387,7 +387,7 @@ func (h *history) Outcomes(
 	return []wire.Outcome{o}, limit == 1, nil
 }
 
-func (h *history) Outcome(context.Context, string, event.StreamID, string, string) (wire.Outcome, error) {
+func (h *history) Outcome(context.Context, string, event.StreamID, readstore.Attempt, string) (wire.Outcome, error) {
 	return h.outcome, h.err
 }
 

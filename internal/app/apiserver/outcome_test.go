@@ -78,7 +78,7 @@ func TestResponses(t *testing.T) {
 			headers: []string{"Prefer", "respond-async"},
 			status:  202,
 			want: map[string]string{
-				"Location":           "/v1/orders/o1/commands/key",
+				"Location":           "/v1/orders/o1/commands/key?offset=0",
 				"Preference-Applied": "respond-async",
 				"ETag":               "",
 			},
@@ -96,9 +96,9 @@ func TestResponses(t *testing.T) {
 			path:     "/v1/orders/o1/place",
 			body:     placeBody,
 			headers:  []string{"Prefer", "respond-async, wait=5"},
-			override: fails(transport.ErrPending),
+			override: fails(transport.PendingError{Offset: 7}),
 			status:   202,
-			want:     map[string]string{"Location": "/v1/orders/o1/commands/key"},
+			want:     map[string]string{"Location": "/v1/orders/o1/commands/key?offset=7"},
 		},
 		{
 			name:     "async_unknown",
@@ -365,7 +365,7 @@ func TestWhatIsPublished(t *testing.T) {
 
 	r := f.do(http.MethodPost, "/v1/orders/o:1/pay", "", "Prefer", "respond-async", "Idempotency-Key",
 		"a key/with more")
-	if got := r.want(202).header.Get("Location"); got != "/v1/orders/o:1/commands/a%20key%2Fwith%20more" {
+	if got := r.want(202).header.Get("Location"); got != "/v1/orders/o:1/commands/a%20key%2Fwith%20more?offset=0" {
 		t.Errorf("Location is %s", got)
 	}
 }

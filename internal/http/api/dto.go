@@ -82,17 +82,20 @@ type EventRef struct {
 
 // Accepted is the response to an accepted command.
 type Accepted struct {
-	CommandID string          `json:"commandId"`
-	Outcome   string          `json:"outcome" enum:"accepted"`
-	Version   int64           `json:"version" doc:"Version of the aggregate after the command."`
-	Position  string          `json:"position,omitempty" doc:"The position to send in the header Cqrs-After." example:"order/3@1024"`
-	Events    []EventRef      `json:"events" doc:"The events that were appended; empty if there was nothing to do. Events in other streams are listed only if the caller may read those streams. If that permission depends on their states, the response to a command needs Prefer: return=all-states to list them." nullable:"false"`
-	State     json.RawMessage `json:"state" doc:"State of the aggregate after the command; null if the caller may not read it, and with Prefer: return=minimal. A state that is too large for Kafka (processor.event_bytes, 900 KiB by default) is read from the history, and is null if the history does not catch up in time."`
-	Streams   []StreamState   `json:"streams,omitempty" doc:"The other streams of a transaction; only with Prefer: return=all-states. Streams that the caller may not read are omitted."`
-	Awaited   *Awaited        `json:"awaited,omitempty" doc:"The event that Cqrs-Await has waited for."`
-	Sent      *Sent           `json:"sent,omitempty" doc:"The command itself, if the request has content=true."`
-	Behind    []string        `json:"behind,omitempty" doc:"The read models in Cqrs-Wait-For that did not apply the command in time." enum:"sql,search,history"`
-	Status    int             `json:"status,omitempty" doc:"The HTTP status code; only in responses to batches."`
+	CommandID  string          `json:"commandId"`
+	Outcome    string          `json:"outcome" enum:"accepted"`
+	Replayed   bool            `json:"replayed,omitempty" doc:"True if a command with this ID had already been accepted. This request was not executed, and the events are those of the earlier command."`
+	Uncompared bool            `json:"uncompared,omitempty" doc:"True if the repetition was recognized only by its ID, as after a restore of personal data. The accepted command may differ from the one in this request."`
+	Detail     string          `json:"detail,omitempty" doc:"Explains uncompared to people."`
+	Version    int64           `json:"version" doc:"Version of the aggregate after the command."`
+	Position   string          `json:"position,omitempty" doc:"The position to send in the header Cqrs-After." example:"order/3@1024"`
+	Events     []EventRef      `json:"events" doc:"The events that were appended; empty if there was nothing to do. Events in other streams are listed only if the caller may read those streams. If that permission depends on their states, the response to a command needs Prefer: return=all-states to list them." nullable:"false"`
+	State      json.RawMessage `json:"state" doc:"State of the aggregate after the command; null if the caller may not read it, and with Prefer: return=minimal. A state that is too large for Kafka (processor.event_bytes, 900 KiB by default) is read from the history, and is null if the history does not catch up in time."`
+	Streams    []StreamState   `json:"streams,omitempty" doc:"The other streams of a transaction; only with Prefer: return=all-states. Streams that the caller may not read are omitted."`
+	Awaited    *Awaited        `json:"awaited,omitempty" doc:"The event that Cqrs-Await has waited for."`
+	Sent       *Sent           `json:"sent,omitempty" doc:"The command itself, if the request has content=true."`
+	Behind     []string        `json:"behind,omitempty" doc:"The read models in Cqrs-Wait-For that did not apply the command in time." enum:"sql,search,history"`
+	Status     int             `json:"status,omitempty" doc:"The HTTP status code; only in responses to batches."`
 }
 
 // Sent is a command as its sender published it.

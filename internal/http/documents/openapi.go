@@ -445,9 +445,10 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 		},
 		Responses: map[string]*huma.Response{
 			"200": {
-				Description: "The command was accepted: its events have been appended, or there was nothing to do.",
-				Content:     jsonBody(d.acceptedSchema(typ)),
-				Headers:     responseHeaders("ETag", "Cqrs-Position", "Idempotent-Replayed"),
+				Description: "The command was accepted: its events have been appended, or there was nothing to do. " +
+					"With `uncompared`, it is only known that a command with this ID was accepted earlier.",
+				Content: jsonBody(d.acceptedSchema(typ)),
+				Headers: responseHeaders("ETag", "Cqrs-Position", "Idempotent-Replayed"),
 			},
 			"202": {
 				Description: "The command was published, and Location has the path of its outcome. Or it was " +

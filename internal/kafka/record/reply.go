@@ -12,17 +12,18 @@ import (
 
 // reply is the JSON value of a record in a service's reply topic. docs/format/records.md describes it.
 type reply struct {
-	CommandID string         `json:"commandId"`
-	Tenant    string         `json:"tenant,omitempty"`
-	Boundary  string         `json:"boundary,omitempty"`
-	Aggregate string         `json:"aggregate"`
-	Stream    event.StreamID `json:"stream"`
-	Outcome   string         `json:"outcome"`
-	Code      string         `json:"code,omitempty"`
-	Message   string         `json:"message,omitempty"`
-	Replayed  bool           `json:"replayed,omitempty"`
-	Version   event.Version  `json:"version,omitempty"`
-	Position  string         `json:"position,omitempty"`
+	CommandID  string         `json:"commandId"`
+	Tenant     string         `json:"tenant,omitempty"`
+	Boundary   string         `json:"boundary,omitempty"`
+	Aggregate  string         `json:"aggregate"`
+	Stream     event.StreamID `json:"stream"`
+	Outcome    string         `json:"outcome"`
+	Code       string         `json:"code,omitempty"`
+	Message    string         `json:"message,omitempty"`
+	Replayed   bool           `json:"replayed,omitempty"`
+	Uncompared bool           `json:"uncompared,omitempty"`
+	Version    event.Version  `json:"version,omitempty"`
+	Position   string         `json:"position,omitempty"`
 	// Partition and Offset locate the command. They distinguish the attempts to send it.
 	Partition int32 `json:"partition"`
 	Offset    int64 `json:"offset"`
@@ -31,17 +32,18 @@ type reply struct {
 // Reply returns the record that tells a service the outcome of its command. It contains no state and no events.
 func Reply(outcome *wire.Outcome, topic string) *kgo.Record {
 	value := reply{
-		CommandID: outcome.CommandID,
-		Tenant:    outcome.Tenant,
-		Boundary:  outcome.Boundary,
-		Aggregate: outcome.Aggregate,
-		Stream:    outcome.Stream,
-		Outcome:   outcome.Kind.String(),
-		Code:      outcome.Code,
-		Message:   outcome.Explanation(),
-		Replayed:  outcome.Replayed,
-		Partition: outcome.Partition,
-		Offset:    outcome.CommandOffset,
+		CommandID:  outcome.CommandID,
+		Tenant:     outcome.Tenant,
+		Boundary:   outcome.Boundary,
+		Aggregate:  outcome.Aggregate,
+		Stream:     outcome.Stream,
+		Outcome:    outcome.Kind.String(),
+		Code:       outcome.Code,
+		Message:    outcome.Explanation(),
+		Replayed:   outcome.Replayed,
+		Uncompared: outcome.Uncompared,
+		Partition:  outcome.Partition,
+		Offset:     outcome.CommandOffset,
 	}
 	// A sender without permission must not learn whether the stream exists.
 	if outcome.Kind != event.Denied && outcome.Kind != event.Invalid {
@@ -83,6 +85,7 @@ func ParseReply(rec *kgo.Record) (wire.Outcome, error) {
 		Code:          value.Code,
 		Message:       value.Message,
 		Replayed:      value.Replayed,
+		Uncompared:    value.Uncompared,
 		Version:       value.Version,
 		Partition:     value.Partition,
 		CommandOffset: value.Offset,

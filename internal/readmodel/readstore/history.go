@@ -261,27 +261,30 @@ func notFound(aggregate string, stream event.StreamID) error {
 // repeated response and contains the events. If no attempt was accepted, it selects the last attempt.
 // It includes deleted streams, because the sender of a deletion must be able to learn its outcome.
 const outcomeSQL = outcomeSelect + `{views}.all_history_outcomes_with_deleted ` + whereStream + `AND command_id = $6
+AND ($7::bigint IS NULL OR command_offset = $7)
 ORDER BY coalesce(principal, '') = $5 DESC, kind = $4 DESC, replayed,
 	CASE WHEN kind = $4 THEN command_offset ELSE -command_offset END
 LIMIT 1`
 
 // Outcome returns the outcome of a command, without State, Digest and Offset, or event.ErrNotFound. If there were
-// several attempts with the same ID, it returns the accepted attempt, or else the last attempt. The caller is a
-// principal, such as "user:u-1". The caller's attempts take precedence over the attempts of other principals.
+// several attempts with the same ID, and no offset selects one, it returns the accepted attempt, or else the last
+// attempt. The caller is a principal, such as "user:u-1". The caller's attempts take precedence over the attempts of
+// other principals.
 func (h *History) Outcome(
 	ctx context.Context,
 	aggregate string,
 	stream event.StreamID,
-	commandID, caller string,
+	attempt Attempt,
+	caller string,
 ) (wire.Outcome, error) {
-	action := fmt.Sprintf("outcome of command %q of %s/%s", commandID, aggregate, stream)
+	action := fmt.Sprintf("outcome of command %q of %s/%s", attempt.CommandID, aggregate, stream)
 	_, address, err := h.resolveStream(ctx, aggregate, stream)
 	if err != nil {
 		return wire.Outcome{}, err
 	}
 
 	rows, _ := h.pool.Query(ctx, outcomeSQL, aggregate, string(stream), address.Tenant, int16(event.Accepted), caller,
-		commandID)
+		attempt.CommandID, attempt.Offset)
 	outcomes, err := pgx.CollectRows(rows, scanOutcome)
 	if err != nil {
 		return wire.Outcome{}, StoreError(ctx, action, err)
@@ -308,6 +311,7 @@ func scanOutcome(row pgx.CollectableRow) (outcome wire.Outcome, err error) {
 	}
 
 	outcome.Kind = event.Kind(kind)
+	outcome.Uncompared = outcome.Kind == event.Accepted && outcome.Message != "" // see wire.UncomparedMessage
 	outcome.RecordedTime = outcome.RecordedTime.UTC()
 	if len(fields) > 0 {
 		if err := json.Unmarshal(fields, &outcome.Fields); err != nil {

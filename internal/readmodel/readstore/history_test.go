@@ -115,7 +115,7 @@ func TestVariantThatDecided(t *testing.T) {
 		t.Errorf("events: %+v, %v; want variant %q", got, err, o.Variant)
 	}
 
-	one, err := h.Outcome(t.Context(), "order", "o1", o.CommandID, "")
+	one, err := h.Outcome(t.Context(), "order", "o1", attemptOf(o.CommandID), "")
 	if err != nil || one.Variant != o.Variant {
 		t.Errorf("outcome: %+v, %v; want variant %q", one, err, o.Variant)
 	}
@@ -231,7 +231,7 @@ func TestOutcomes(t *testing.T) {
 	s, pool := side(t)
 	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
 	accepted := s.Command("order", "o1", place("c1", "1.00"), day(0))
-	got, err := h.Outcome(t.Context(), "order", "o1", accepted.CommandID, "")
+	got, err := h.Outcome(t.Context(), "order", "o1", attemptOf(accepted.CommandID), "")
 	want := accepted
 	want.State = nil
 	want.Digest = nil
@@ -241,7 +241,7 @@ func TestOutcomes(t *testing.T) {
 	}
 
 	for _, absent := range []struct{ stream, id string }{{"o1", "x"}, {"o2", accepted.CommandID}} {
-		if _, err := h.Outcome(t.Context(), "order", event.StreamID(absent.stream), absent.id, ""); !errors.Is(err,
+		if _, err := h.Outcome(t.Context(), "order", event.StreamID(absent.stream), attemptOf(absent.id), ""); !errors.Is(err,
 			event.ErrNotFound) {
 			t.Errorf("%v: %v", absent, err)
 		}
@@ -263,13 +263,13 @@ func TestOutcomes(t *testing.T) {
 		o.Code = "invalid_command"
 		o.Fields = []event.FieldError{{Field: "lines[0].sku", Message: "must not be empty"}}
 	})
-	if got, err := h.Outcome(t.Context(), "order", "o1", "k", ""); err != nil || got.Kind != event.Invalid ||
+	if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), ""); err != nil || got.Kind != event.Invalid ||
 		len(got.Fields) != 1 || got.Fields[0].Field != "lines[0].sku" {
 		t.Errorf("invalid: %+v, %v", got, err)
 	}
 
 	attempt(101, func(o *wire.Outcome) { o.Kind, o.Code = event.Rejected, "order_not_paid" })
-	if got, err := h.Outcome(t.Context(), "order", "o1", "k", ""); err != nil || got.Kind != event.Rejected ||
+	if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), ""); err != nil || got.Kind != event.Rejected ||
 		got.Code != "order_not_paid" {
 		t.Errorf("rejected: %+v, %v", got, err)
 	}
@@ -282,7 +282,7 @@ func TestOutcomes(t *testing.T) {
 		o.Kind = event.Invalid
 		o.Code = "command_id_reused"
 	})
-	if got, err := h.Outcome(t.Context(), "order", "o1", "k", ""); err != nil || got.Kind != event.Accepted ||
+	if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), ""); err != nil || got.Kind != event.Accepted ||
 		got.CommandOffset != 102 || got.Replayed {
 		t.Errorf("accepted: %+v, %v", got, err)
 	}
@@ -341,7 +341,7 @@ func TestOutcomes(t *testing.T) {
 	}
 
 	for caller, want := range map[string]int64{"user:ada": 105, "user:eve": 106, "user:bea": 102} {
-		if got, err := h.Outcome(t.Context(), "order", "o1", "k", caller); err != nil || got.CommandOffset != want {
+		if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), caller); err != nil || got.CommandOffset != want {
 			t.Errorf("for %s: %+v, %v", caller, got, err)
 		}
 	}
@@ -388,3 +388,5 @@ func TestStreamBeginsDuringRead(t *testing.T) {
 		}
 	}
 }
+
+func attemptOf(commandID string) readstore.Attempt { return readstore.Attempt{CommandID: commandID} }

@@ -33,6 +33,15 @@ type Transport interface {
 // be decided. ErrPending wraps [event.ErrOutcomeUnknown].
 var ErrPending = fmt.Errorf("%w: the command is in the log but not decided yet", event.ErrOutcomeUnknown)
 
+// PendingError is [ErrPending] with the offset of the command's record.
+type PendingError struct{ Offset int64 }
+
+// Error returns the text of [ErrPending].
+func (PendingError) Error() string { return ErrPending.Error() }
+
+// Unwrap returns [ErrPending].
+func (PendingError) Unwrap() error { return ErrPending }
+
 // Receipt confirms that a command was stored, and locates it in its commands topic.
 type Receipt struct {
 	CommandID string

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -27,12 +28,15 @@ type response struct {
 func responseOf(outcome wire.Outcome, state []byte) response {
 	if outcome.Kind == event.Accepted {
 		accepted := &api.Accepted{
-			CommandID: outcome.CommandID,
-			Outcome:   outcome.Kind.String(),
-			Version:   int64(outcome.Version),
-			Position:  outcome.Position.String(),
-			Events:    refsOf(&outcome),
-			State:     state,
+			CommandID:  outcome.CommandID,
+			Outcome:    outcome.Kind.String(),
+			Replayed:   outcome.Replayed,
+			Uncompared: outcome.Uncompared,
+			Detail:     outcome.Message,
+			Version:    int64(outcome.Version),
+			Position:   outcome.Position.String(),
+			Events:     refsOf(&outcome),
+			State:      state,
 		}
 		for _, ref := range outcome.Events {
 			// The outcome of a repeated command contains the stream's current version, which may be higher by now.
@@ -179,6 +183,8 @@ func attemptOf(outcome wire.Outcome, events []api.EventRef) api.Attempt {
 		CommandID:     outcome.CommandID,
 		Command:       outcome.Command,
 		Outcome:       outcome.Kind.String(),
+		Replayed:      outcome.Replayed,
+		Uncompared:    outcome.Uncompared,
 		Version:       int64(outcome.Version),
 		RecordedTime:  api.FormatTime(outcome.RecordedTime),
 		Principal:     outcome.Principal,
@@ -213,6 +219,10 @@ func (h *Handler) GetOutcome(call *api.Call) error {
 	}
 
 	withContent := call.Params.OneOf("content", "true") != ""
+	attempt := readstore.Attempt{CommandID: commandID}
+	if call.Params.Has("offset") {
+		attempt.Offset = new(int64(call.Params.Version("offset", 0)))
+	}
 
 	req, err := api.QueryRequest(call)
 	if err != nil {
@@ -222,7 +232,7 @@ func (h *Handler) GetOutcome(call *api.Call) error {
 	respond := func(ctx context.Context, o wire.Outcome) error {
 		return h.writeOutcome(ctx, call, req, o, withContent)
 	}
-	return h.service.ReadOutcome(call.Request.Context(), req, call.PathStream(), commandID, respond)
+	return h.service.ReadOutcome(call.Request.Context(), req, call.PathStream(), attempt, respond)
 }
 
 // writeOutcome responds with a recorded outcome. If withContent is true, the response includes the command itself.

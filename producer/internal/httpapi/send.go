@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -75,8 +76,9 @@ func (h *Handler) Send(call *api.Call) error {
 			*until)
 	}
 
-	if prefer.Async && errors.Is(err, transport.ErrPending) && call.Request.Context().Err() == nil {
-		return h.writePending(call, sub)
+	pending, isPending := errors.AsType[transport.PendingError](err)
+	if prefer.Async && isPending && call.Request.Context().Err() == nil {
+		return h.writePending(call, sub, pending.Offset)
 	}
 
 	status := http.StatusOK
@@ -124,17 +126,23 @@ func (h *Handler) Send(call *api.Call) error {
 func (h *Handler) publishOnly(c *api.Call, s submission) error {
 	ctx, cancel := context.WithTimeout(c.Request.Context(), reads.DefaultWait)
 	defer cancel()
-	if _, err := h.cfg.Commands.Publish(ctx, s.command, s.aggregate.Name, s.contentType, s.body); err != nil {
+	receipt, err := h.cfg.Commands.Publish(ctx, s.command, s.aggregate.Name, s.contentType, s.body)
+	if err != nil {
 		return commandProblem(s.command.ID, err)
 	}
 
-	return h.writePending(c, s)
+	return h.writePending(c, s, receipt.Offset)
 }
 
-// writePending responds with 202 and the location of the future outcome.
-func (h *Handler) writePending(c *api.Call, s submission) error {
+// writePending responds with 202 and the location of the future outcome. offset is that of the command's record.
+func (h *Handler) writePending(c *api.Call, s submission, offset int64) error {
+	location := commandPath(s.aggregate.Plural, s.command.Stream, s.command.ID)
+	if httpserver.MayBeRetry(c.Request) { // The ID alone could lead to a different command that has used the key.
+		location += "?offset=" + strconv.FormatInt(offset, 10)
+	}
+
 	header := c.Writer.Header()
-	header.Set("Location", commandPath(s.aggregate.Plural, s.command.Stream, s.command.ID))
+	header.Set("Location", location)
 	header.Set("Preference-Applied", "respond-async")
 	return c.WriteJSON(http.StatusAccepted, api.Pending{CommandID: s.command.ID})
 }

@@ -286,9 +286,7 @@ func (h *commandHandler) process(
 				fmt.Sprintf("the command ID %s was used for another command of %s", cmd.ID, cmd.Stream), nil)
 		}
 
-		outcome.Kind = event.Accepted
-		outcome.Replayed = previous.Offset != rec.Offset
-		outcome.Uncompared = !previous.HasDigest
+		setRepetition(outcome, previous)
 		outcome.Events = previous.Refs()
 		h.attachState(part, cmd, target, outcome)
 		if repeatsOnDeleted { // without a check of the permission, the other streams of a transaction stay hidden

@@ -44,6 +44,7 @@ func TestAPermanentIDOutlastsTheWindow(t *testing.T) {
 		late := e.react("once:credit", "withdraw", 1)
 		requireRepetition(t, late)
 		assert.True(t, late.Uncompared)
+		assert.Equal(t, wire.UncomparedMessage, late.Message)
 		require.Len(t, late.Events, 1)
 		assert.EqualValues(t, 1, late.Events[0].Version)
 		e.failOver()

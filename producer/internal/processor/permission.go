@@ -287,9 +287,7 @@ func (h *commandHandler) isOwnRepetition(cmd *wire.Command, previous *store.Acce
 
 // setOwnRepetition sets the outcome of a retry without the state. It reveals only what the command did to its target.
 func setOwnRepetition(outcome *wire.Outcome, previous *store.Accepted) {
-	outcome.Kind = event.Accepted
-	outcome.Replayed = previous.Offset != outcome.CommandOffset
-	outcome.Uncompared = !previous.HasDigest
+	setRepetition(outcome, previous)
 	outcome.Restricted = true
 	outcome.Version = previous.Version
 	for _, ref := range previous.Refs() {

@@ -17,6 +17,16 @@ func (h *commandHandler) isRetry(accepted *store.Accepted) bool {
 	return accepted != nil && (!accepted.HasDigest || accepted.Digest == h.scratch.digest)
 }
 
+// setRepetition marks an outcome as the repetition of an accepted command, and records whether the two were compared.
+func setRepetition(outcome *wire.Outcome, previous *store.Accepted) {
+	outcome.Kind = event.Accepted
+	outcome.Replayed = previous.Offset != outcome.CommandOffset
+	if !previous.HasDigest {
+		outcome.Uncompared = true
+		outcome.Message = wire.UncomparedMessage
+	}
+}
+
 // mayAnswerWithoutState reports whether the sender of a retry may get its outcome without a check of the permission,
 // and without the state. Consumers may not, because their handlers rely on the state.
 func (h *commandHandler) mayAnswerWithoutState(cmd *wire.Command) bool {

@@ -230,7 +230,7 @@ func (p *KafkaTransport) Publish(
 //
 // The errors are the same as for [KafkaTransport.Publish]. In addition, if no outcome arrives in time, the error wraps
 // [event.ErrOutcomeUnknown]. If the broker has acknowledged the command by then, the error also wraps
-// [transport.ErrPending].
+// a [transport.PendingError].
 func (p *KafkaTransport) Do(
 	ctx context.Context,
 	cmd wire.Command,
@@ -267,7 +267,7 @@ func (p *KafkaTransport) timeoutError(w *waiter) error {
 	p.waiters.mu.Lock()
 	defer p.waiters.mu.Unlock()
 	if w.offset >= 0 {
-		return transport.ErrPending
+		return transport.PendingError{Offset: w.offset}
 	}
 
 	return event.ErrOutcomeUnknown

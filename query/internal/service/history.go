@@ -36,7 +36,8 @@ type History interface {
 		ctx context.Context,
 		aggregate string,
 		stream event.StreamID,
-		commandID, caller string,
+		attempt readstore.Attempt,
+		caller string,
 	) (wire.Outcome, error)
 	NewestRelated(
 		ctx context.Context,

@@ -72,7 +72,7 @@ func (s *Service) ReadOutcome(
 	ctx context.Context,
 	req reads.Request,
 	stream reads.Stream,
-	commandID string,
+	attempt readstore.Attempt,
 	callback func(ctx context.Context, outcome wire.Outcome) error,
 ) (err error) {
 	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(stream.Type))
@@ -87,7 +87,7 @@ func (s *Service) ReadOutcome(
 	defer read.End(&err)
 
 	caller := stream.Type.Caller(principal.FromContext(ctx))
-	outcome, err := s.cfg.History.Outcome(ctx, stream.Type.Name, stream.ID, commandID, caller.String())
+	outcome, err := s.cfg.History.Outcome(ctx, stream.Type.Name, stream.ID, attempt, caller.String())
 	if isNotFound(err) {
 		return reads.ErrNoOutcome
 	}

@@ -95,7 +95,7 @@ type Outcome struct {
 	Kind Outcome_Kind `protobuf:"varint,1,opt,name=kind,proto3,enum=cqrsflow.v1.Outcome_Kind" json:"kind,omitempty"`
 	// Stable, machine-readable reason in snake_case; empty if accepted.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
-	// Human-readable reason; empty if accepted.
+	// Human-readable reason; empty if accepted, unless uncompared is true.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	// The field errors, if the command is invalid or a value is not unique.
 	Errors []*FieldError `protobuf:"bytes,4,rep,name=errors,proto3" json:"errors,omitempty"`

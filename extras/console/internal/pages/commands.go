@@ -48,8 +48,9 @@ type outcome struct {
 	Code, Title, Detail string
 	Status              int
 	Errors              []fieldError
-	// Replayed is true if the command was a duplicate, and the API repeated its first response.
-	Replayed bool `json:"-"`
+	// Replayed is true if the command was a duplicate, and the API repeated its first response. Uncompared is true if
+	// only its ID has shown that, which Detail then explains.
+	Replayed, Uncompared bool
 	// Sent is the command itself, if the log still contains it.
 	Sent *sentCommand
 }

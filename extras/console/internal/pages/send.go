@@ -132,7 +132,7 @@ func (c *call) send() error {
 		}
 
 		data.IsRetry = data.IsRetry || data.Problem.Status == http.StatusGatewayTimeout
-	case data.Back: // the form came from the stream's page, which shows the result best
+	case data.Back && !result.Uncompared: // the form came from the stream's page, which shows the result best
 		done := "sent"
 		if len(result.Events) == 0 {
 			done = "nothing"
@@ -166,7 +166,7 @@ func (c *call) deliver(data *sendData, body any) error {
 	}
 
 	var result outcome
-	responseHeader, err := c.requestAsUser(http.MethodPost, data.Path, body, &result, header...)
+	_, err := c.requestAsUser(http.MethodPost, data.Path, body, &result, header...)
 	if errors.As(err, &data.Problem) &&
 		(data.Problem.CommandID != "" || data.Problem.Status < http.StatusInternalServerError) {
 		return nil
@@ -176,7 +176,6 @@ func (c *call) deliver(data *sendData, body any) error {
 		return err
 	}
 
-	result.Replayed = responseHeader.Get("Idempotent-Replayed") != ""
 	data.Outcome = &result
 	return nil
 }

@@ -274,7 +274,10 @@ func TestRepeatsAreRecognizedWithoutDigests(t *testing.T) {
 	s := newSystem(t, "members")
 	s.run("restore", dir, "--key-file", keyFile)
 	s.start()
-	assert.True(t, note(s).Replayed)
+	repeated := note(s)
+	assert.True(t, repeated.Replayed)
+	assert.True(t, repeated.Uncompared)
+	assert.Contains(t, repeated.Message, "no longer be compared")
 }
 
 func TestRepeatsWithEventsAreRecognizedWithoutDigests(t *testing.T) {

@@ -1,0 +1,38 @@
+package apiserver
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/tidwall/gjson"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+func TestAResponseSaysWhatWasCompared(t *testing.T) {
+	for name, isUncompared := range map[string]bool{"compared": false, "uncompared": true} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.processor.override = func(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
+				return wire.Outcome{
+					Aggregate:  aggregate,
+					Stream:     c.Stream,
+					CommandID:  c.ID,
+					Kind:       event.Accepted,
+					Replayed:   true,
+					Uncompared: isUncompared,
+				}, nil
+			}
+
+			const line = `{"aggregate":"order","id":"o1","command":"pay","commandId":"k"}`
+			single := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}", "Idempotency-Key", "k").want(200)
+			batch := f.do(http.MethodPost, "/v1/commands", line, "Content-Type", ndjson).want(200)
+			for _, body := range []string{single.body, batch.body} {
+				assert.True(t, gjson.Get(body, "replayed").Bool(), body)
+				assert.Equal(t, isUncompared, gjson.Get(body, "uncompared").Bool(), body)
+			}
+		})
+	}
+}

@@ -1,0 +1,21 @@
+package record_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+func TestAReplySaysThatARepetitionWasNotCompared(t *testing.T) {
+	reply := record.Reply(&wire.Outcome{Kind: event.Accepted, Replayed: true, Uncompared: true}, "replies")
+	assert.Contains(t, string(reply.Value), `"uncompared":true`)
+
+	parsed, err := record.ParseReply(reply)
+	require.NoError(t, err)
+	assert.True(t, parsed.Uncompared)
+}
