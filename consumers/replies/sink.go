@@ -19,7 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // model is a read model without tables, under whose name the progress is stored.
@@ -93,8 +92,8 @@ func (w *writer) write(ctx context.Context, batch *readmodel.Batch) error {
 	records := make([]*kgo.Record, len(batch.Outcomes))
 	for i := range batch.Outcomes {
 		outcome := batch.Outcomes[i]
-		isPersonal := slices.Contains(w.personalLogs, batch.Partition.Aggregate)
-		if isPersonal && mayQuoteValues(&outcome) { // No erasure reaches the reply topic.
+		// No erasure reaches the reply topic.
+		if slices.Contains(w.personalLogs, batch.Partition.Aggregate) && outcome.HasApplicationText() {
 			outcome.Message = ""
 			outcome.Fields = nil
 		}
@@ -115,13 +114,6 @@ func (w *writer) write(ctx context.Context, batch *readmodel.Batch) error {
 	}
 
 	return err
-}
-
-// mayQuoteValues reports whether the message of an outcome can contain values of the command or of the state. The
-// processor writes the messages of denied and unreadable commands itself, and removes such values from them.
-func mayQuoteValues(outcome *wire.Outcome) bool {
-	isUnreadable := outcome.Kind == event.Invalid && outcome.Code != wire.CodeInvalid
-	return outcome.Kind != event.Denied && !isUnreadable
 }
 
 // connectLocked also checks the topic, so that a missing topic or ACL gets an error that says what to do.

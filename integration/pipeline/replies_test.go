@@ -145,10 +145,9 @@ func (s system) replies(t *testing.T, topic string) (all []string) {
 	require.NoError(t, err)
 	require.NoError(t, partitionlog.Read(t.Context(), client, span, nil, func(rec *kgo.Record) error {
 		reply, err := record.ParseReply(rec)
+		assert.Equal(t, reply.Kind == event.Accepted, reply.Message == "", "only a refusal has a message: %+v", reply)
 		if reply.Kind == event.Denied {
 			assert.Contains(t, reply.Message, "may not do")
-		} else {
-			assert.Empty(t, reply.Message, "bookings have personal data")
 		}
 
 		all = append(all, fmt.Sprintf("%s %s %d", rec.Key, reply.Kind, reply.Version))

@@ -36,6 +36,8 @@ type Tx struct {
 	// Variants maps an aggregate type to the name of the variant that decides its commands. Other types use their
 	// default variant.
 	Variants map[string]string
+	// Personal is true if the boundary has personal fields. The errors of an invalid step then quote no values.
+	Personal bool
 
 	// Streams are the streams that the transaction has used, in order, beginning with the target. Events are in the
 	// order of the steps.
@@ -180,10 +182,10 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 			event.ErrUnknownType, step.Type, aggregate))
 	}
 
-	if fields := stream.Type.Codec.ValidateCommand(body); len(fields) > 0 {
+	if fields := stream.Type.Violations(body, tx.Personal); len(fields) > 0 {
 		return nil, tx.Fail(&event.Rejection{
 			Code:    wire.CodeInvalid,
-			Message: "the step " + step.Type + " breaks the rules of its schema",
+			Message: "the step " + step.Type + " " + wire.BreaksSchema,
 			Fields:  fields,
 		})
 	}

@@ -62,7 +62,7 @@ func UnsuccessfulCommandOf(o *wire.Outcome) UnsuccessfulCommand {
 		CommandID: o.CommandID,
 		Command:   o.Command,
 		Code:      o.Code,
-		Detail:    o.Message,
+		Detail:    o.Explanation(),
 		Time:      o.RecordedTime.UTC(),
 	}
 }

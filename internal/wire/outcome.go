@@ -2,7 +2,6 @@ package wire
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -220,22 +219,6 @@ func (o *Outcome) Envelope(i int) *event.Envelope {
 		ContentType:  o.Bodies[i].ContentType,
 		Data:         o.Bodies[i].Data,
 	}
-}
-
-// Explanation returns Message, followed by the invalid fields.
-func (o *Outcome) Explanation() string {
-	var b strings.Builder
-	b.WriteString(o.Message)
-	for i, f := range o.Fields {
-		separator := "; "
-		if i == 0 {
-			separator = ": "
-		}
-
-		b.WriteString(separator + f.Field + " " + f.Message)
-	}
-
-	return b.String()
 }
 
 // HasAppended reports whether this decision has appended the listed events. A repetition only lists them again.

@@ -33,8 +33,23 @@ func (r *resolver) addPrepare(entry Entry) error {
 		return configErrorf("the program has cqrsflow.Prepare for %s twice", name)
 	}
 
-	r.catalog.Prepares = append(r.catalog.Prepares, *entry.Prepare)
+	prepare := *entry.Prepare
+	prepare.Personal = r.reachesPersonalLog(name)
+	r.catalog.Prepares = append(r.catalog.Prepares, prepare)
 	return nil
+}
+
+// reachesPersonalLog reports whether the command with the given wire name belongs to a log with personal fields.
+func (r *resolver) reachesPersonalLog(name string) bool {
+	for _, t := range r.catalog.Types {
+		_, hasCommand := t.CommandOf(name)
+		isPersonalMember := func(member *aggregates.Type) bool { return member.Personal && member.Log() == t.Log() }
+		if hasCommand && slices.ContainsFunc(r.catalog.Types, isPersonalMember) {
+			return true
+		}
+	}
+
+	return false
 }
 
 // sendableCommand returns the command with the given wire name, unless it is only a step of transactions.

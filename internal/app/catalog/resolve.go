@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -201,7 +203,7 @@ func checkDeadlineCommand(typ *aggregates.Type, declared Deadline) error {
 
 	validate := codec.Validate
 	if command.Prepared != "" {
-		validate = codec.ValidateUnprepared
+		validate = func(m proto.Message) []event.FieldError { return codec.ValidateUnprepared(m, codec.WithValues) }
 	}
 
 	if violations := validate(declared.Command); len(violations) > 0 {

@@ -40,6 +40,8 @@ const (
 type Func struct {
 	Command protoreflect.MessageType
 	Call    func(ctx context.Context, stream event.StreamID, command proto.Message) error
+	// Personal is true if the command's log has personal fields. Errors about the command then quote no values.
+	Personal bool
 }
 
 // Name returns the full protobuf name of the command.
@@ -121,10 +123,10 @@ func (f *function) decodeInput(body wire.Body) (proto.Message, error) {
 		return nil, &event.Rejection{Code: wire.CodeMalformed, Message: err.Error()}
 	}
 
-	if fields := codec.ValidateUnprepared(input); len(fields) > 0 {
+	if fields := codec.ValidateUnprepared(input, codec.WordingFor(f.Personal)); len(fields) > 0 {
 		return nil, &event.Rejection{
 			Code:    wire.CodeInvalid,
-			Message: "the command breaks the rules of its schema",
+			Message: "the command " + wire.BreaksSchema,
 			Fields:  fields,
 		}
 	}

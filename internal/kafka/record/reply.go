@@ -3,6 +3,7 @@ package record
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -12,18 +13,19 @@ import (
 
 // reply is the JSON value of a record in a service's reply topic. docs/format/records.md describes it.
 type reply struct {
-	CommandID  string         `json:"commandId"`
-	Tenant     string         `json:"tenant,omitempty"`
-	Boundary   string         `json:"boundary,omitempty"`
-	Aggregate  string         `json:"aggregate"`
-	Stream     event.StreamID `json:"stream"`
-	Outcome    string         `json:"outcome"`
-	Code       string         `json:"code,omitempty"`
-	Message    string         `json:"message,omitempty"`
-	Replayed   bool           `json:"replayed,omitempty"`
-	Uncompared bool           `json:"uncompared,omitempty"`
-	Version    event.Version  `json:"version,omitempty"`
-	Position   string         `json:"position,omitempty"`
+	CommandID  string             `json:"commandId"`
+	Tenant     string             `json:"tenant,omitempty"`
+	Boundary   string             `json:"boundary,omitempty"`
+	Aggregate  string             `json:"aggregate"`
+	Stream     event.StreamID     `json:"stream"`
+	Outcome    string             `json:"outcome"`
+	Code       string             `json:"code,omitempty"`
+	Message    string             `json:"message,omitempty"`
+	Errors     []event.FieldError `json:"errors,omitempty"`
+	Replayed   bool               `json:"replayed,omitempty"`
+	Uncompared bool               `json:"uncompared,omitempty"`
+	Version    event.Version      `json:"version,omitempty"`
+	Position   string             `json:"position,omitempty"`
 	// Partition and Offset locate the command. They distinguish the attempts to send it.
 	Partition int32 `json:"partition"`
 	Offset    int64 `json:"offset"`
@@ -40,6 +42,7 @@ func Reply(outcome *wire.Outcome, topic string) *kgo.Record {
 		Outcome:    outcome.Kind.String(),
 		Code:       outcome.Code,
 		Message:    outcome.Explanation(),
+		Errors:     outcome.Fields[:min(len(outcome.Fields), wire.MaxExplainedFields)],
 		Replayed:   outcome.Replayed,
 		Uncompared: outcome.Uncompared,
 		Partition:  outcome.Partition,
@@ -84,11 +87,15 @@ func ParseReply(rec *kgo.Record) (wire.Outcome, error) {
 		Stream:        value.Stream,
 		Code:          value.Code,
 		Message:       value.Message,
+		Fields:        value.Errors,
 		Replayed:      value.Replayed,
 		Uncompared:    value.Uncompared,
 		Version:       value.Version,
 		Partition:     value.Partition,
 		CommandOffset: value.Offset,
+	}
+	if len(value.Errors) > 0 { // Outcome.Explanation appends them again.
+		outcome.Message, _, _ = strings.Cut(value.Message, wire.Explain("", value.Errors))
 	}
 	if value.Position != "" {
 		if outcome.Position, err = event.ParsePosition(value.Position); err != nil {

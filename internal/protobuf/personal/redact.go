@@ -23,10 +23,11 @@ var quotes = []struct {
 	pattern     *regexp.Regexp
 	replacement string
 }{
-	// Package protojson reports a position and a reason. Only reasons that contain nothing but names are kept.
+	// Package protojson reports a position and a reason. Only reasons that contain nothing but names are kept. An
+	// unknown key counts as a name only if it looks like that of a field, because it may be meant as the key of a map.
 	{
 		regexp.MustCompile(`(?s)(\(line \d+:\d+\)): ` +
-			`((?:unknown|duplicate) field "\w+"|invalid value for \w+ field \w+|` +
+			`((?:unknown|duplicate) field(?: "[a-z]\w*")?|invalid value for \w+ field \w+|` +
 			`invalid [\w.]+ value|invalid value|unexpected token|duplicate map key|invalid UTF-8)?.*`),
 		"$1: $2 …",
 	},

@@ -17,6 +17,7 @@ func TestRedactErrorsOfJSON(t *testing.T) {
 		`{"anonymizeAt":"Quirinal"}`:              "Timestamp",
 		`{"rooms":{"Quirinal":{},"Quirinal":{}}}`: "duplicate map key",
 		`{"guestId":"Quirinal\x"}`:                "(line 1:12)",
+		`{"contact":{"Quirinal":1}}`:              "in contact: (line 1:13): unknown field",
 		`{"guestID":"Quirinal"}`:                  `unknown field "guestID"`,
 	}
 	for body, want := range wantByBody {

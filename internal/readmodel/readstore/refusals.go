@@ -44,6 +44,7 @@ type Refusal struct {
 	// Tenant can begin with UnverifiedMark.
 	Tenant, Stream, CommandID, Command, Sender, Code, Message string
 	Kind                                                      event.Kind
+	Fields                                                    []event.FieldError
 }
 
 // RefusalKey identifies a refusal, and determines the order.
@@ -98,7 +99,7 @@ func (h *History) Refusals(ctx context.Context, filter RefusalFilter) (result Re
 	}
 
 	sql := fmt.Sprintf(`SELECT recorded_time, aggregate, partition, outcome_offset,
-			tenant, stream, command_id, coalesce(command, ''), sender, code, coalesce(message, ''), kind
+			tenant, stream, command_id, coalesce(command, ''), sender, code, coalesce(message, ''), kind, fields
 		FROM {views}.all_history_refusals %s ORDER BY 1 DESC, 2 DESC, 3 DESC, 4 DESC LIMIT %d`, clause, filter.Limit+1)
 	rows, _ := h.pool.Query(ctx, sql, clause.args...)
 	if result.Items, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Refusal]); err != nil {
@@ -150,7 +151,8 @@ func CountReactorRefusals(ctx context.Context, db pg.DB, reactor string, since t
 func ReactorRejections(ctx context.Context, db pg.DB, reactor string, since time.Time) ([]Refusal, error) {
 	rows, _ := db.Query(ctx, `SELECT * FROM (
 			SELECT DISTINCT ON (aggregate, stream, tenant, command_id) recorded_time, aggregate, partition, outcome_offset,
-				tenant, stream, command_id, coalesce(command, ''), sender, code, '' AS message, kind
+				tenant, stream, command_id, coalesce(command, ''), sender, code, '' AS message, kind,
+				NULL::jsonb AS fields
 			FROM {views}.all_history_refusals
 			WHERE reactor = $1 AND recorded_time >= $2 AND kind = $3 AND NOT dead_lettered
 			ORDER BY aggregate, stream, tenant, command_id, recorded_time

@@ -50,6 +50,9 @@ const (
 // because the full path would be very long.
 const tooDeep = "has too many levels of nested messages"
 
+// notValid begins the message for a well-known type without a JSON form. The reason that follows can quote the value.
+const notValid = "is not valid"
+
 // inspect is findUnusable for an outermost message.
 func inspect(m proto.Message, levels int, kind messageKind) *event.FieldError {
 	if plain.Is(m) {
@@ -129,7 +132,7 @@ func checkWellKnown(m protoreflect.Message, levels int, kind messageKind) *event
 	}
 
 	if _, err := protojson.Marshal(m.Interface()); err != nil {
-		return &event.FieldError{Message: "is not valid: " + withoutProtoPrefix(err).Error()}
+		return &event.FieldError{Message: notValid + ": " + withoutProtoPrefix(err).Error()}
 	}
 
 	return nil

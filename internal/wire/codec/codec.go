@@ -71,16 +71,17 @@ func unmarshal(binary proto.UnmarshalOptions, contentType string, data []byte, m
 // that other messages are parsed only once.
 func unmarshalJSON(data []byte, m proto.Message) error {
 	err := protojson.Unmarshal(data, m)
-	if err == nil || !strings.Contains(err.Error(), "enum") {
-		return err
+	if err != nil && strings.Contains(err.Error(), "enum") {
+		if replaced := replaceEnumWords(data, m.ProtoReflect().Descriptor()); replaced != nil {
+			data = replaced
+			err = protojson.Unmarshal(data, m)
+		}
+	}
+	if err != nil {
+		return withFieldPath(err, data, m.ProtoReflect().Descriptor())
 	}
 
-	replaced := replaceEnumWords(data, m.ProtoReflect().Descriptor())
-	if replaced == nil {
-		return err
-	}
-
-	return protojson.Unmarshal(replaced, m)
+	return nil
 }
 
 // IsJSON reports whether a content type means JSON. It fails unless the content type means JSON or protobuf.

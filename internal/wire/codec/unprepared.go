@@ -11,15 +11,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/prepared"
 )
 
-// ValidateUnprepared is like [Validate], for a command whose prepared fields have not been filled in yet (see
+// ValidateUnprepared is like [ValidateWith], for a command whose prepared fields have not been filled in yet (see
 // cqrsflow.Prepare). It ignores the rules that can depend on these fields, and reports a prepared field that is set.
-func ValidateUnprepared(m proto.Message) []event.FieldError {
+func ValidateUnprepared(m proto.Message, wording Wording) []event.FieldError {
 	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth, commandMessage); f != nil {
-		return []event.FieldError{*f}
+		return wording.ofUnusable(*f)
 	}
 
 	if path := prepared.FindSet(m); path != "" {
-		return []event.FieldError{{Field: path, Message: "is set by the server; leave it out"}}
+		return []event.FieldError{{Field: wording.ofPath(path), Message: "is set by the server; leave it out"}}
 	}
 
 	violations, err := findViolations(m, withoutPreparedRules())
@@ -29,7 +29,7 @@ func ValidateUnprepared(m proto.Message) []event.FieldError {
 
 	return fieldErrors(m, slices.DeleteFunc(violations, func(v *protovalidate.Violation) bool {
 		return isExpressionOnPrepared(m.ProtoReflect().Descriptor(), v)
-	}))
+	}), wording)
 }
 
 // withoutPreparedRules returns a filter for one validation. It skips the rules of a prepared field, of its oneof, and

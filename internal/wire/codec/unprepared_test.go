@@ -18,10 +18,10 @@ func TestValidateUnpreparedChecksAllOfALargeCommand(t *testing.T) {
 		book.Box.Parts = append(book.Box.Parts, &freightv1.Item{})
 	}
 
-	require.Empty(t, codec.ValidateUnprepared(book))
+	require.Empty(t, codec.ValidateUnprepared(book, codec.WithValues))
 
 	book.Items = []*freightv1.Item{{Sku: "much too long"}}
-	fields := codec.ValidateUnprepared(book)
+	fields := codec.ValidateUnprepared(book, codec.WithValues)
 	require.Len(t, fields, 1)
 	require.Equal(t, "items[0].sku", fields[0].Field)
 }
@@ -35,7 +35,7 @@ func TestAnyCannotHideAPreparedField(t *testing.T) {
 		{Field: "value", Message: "must not contain a freight.v1.Rebook, which has prepared fields"},
 	}
 	require.Equal(t, want, codec.Validate(message))
-	require.Equal(t, want, codec.ValidateUnprepared(message))
+	require.Equal(t, want, codec.ValidateUnprepared(message, codec.WithValues))
 	require.NoError(t, codec.Check(message), "an event may contain the message")
 
 	require.NoError(t, packed.MarshalFrom(&freightv1.Note{}))

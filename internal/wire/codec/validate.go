@@ -31,17 +31,20 @@ var validator = sync.OnceValues(func() (protovalidate.Validator, error) { return
 //
 // It returns nil if m is valid, and otherwise at most 100 errors, in schema order. The Field of an error is a JSON path
 // such as "lines[0].total.amount", or is empty if the rule applies to the whole message.
-func Validate(m proto.Message) []event.FieldError {
+func Validate(m proto.Message) []event.FieldError { return ValidateWith(m, WithValues) }
+
+// ValidateWith is like [Validate], but the wording selects whether the errors may quote values of the command.
+func ValidateWith(m proto.Message, wording Wording) []event.FieldError {
 	if f := inspect(m, MaxCommandDepth, commandMessage); f != nil {
-		return []event.FieldError{*f}
+		return wording.ofUnusable(*f)
 	}
 
 	violations, err := findViolations(m, nil)
 	if err != nil {
-		return validatorFailure(err)
+		return wording.ofFailure(err)
 	}
 
-	return fieldErrors(m, violations)
+	return fieldErrors(m, violations, wording)
 }
 
 // IsRequired reports whether [Validate] rejects every message that omits the field, because a rule of the field refuses
@@ -94,12 +97,12 @@ func findViolations(m proto.Message, filter protovalidate.FilterFunc) ([]*protov
 }
 
 // fieldErrors describes the first violations.
-func fieldErrors(m proto.Message, violations []*protovalidate.Violation) []event.FieldError {
+func fieldErrors(m proto.Message, violations []*protovalidate.Violation, wording Wording) []event.FieldError {
 	var found []event.FieldError
 	for _, violation := range violations[:min(len(violations), maxFieldErrors)] {
 		found = append(found, event.FieldError{
-			Field:   jsonPath(m.ProtoReflect().Descriptor(), violation.Proto.GetField()),
-			Message: violationMessage(violation),
+			Field:   jsonPath(m.ProtoReflect().Descriptor(), violation.Proto.GetField(), wording),
+			Message: wording.ofViolation(m.ProtoReflect().Descriptor(), violation),
 		})
 	}
 
@@ -145,14 +148,8 @@ func checkRules(m protoreflect.Message, checked map[protoreflect.FullName]bool) 
 	return nil
 }
 
-// validatorFailure returns the errors for a message whose rules could not be evaluated. Rejecting such a message is
-// safer than accepting it.
-func validatorFailure(err error) []event.FieldError {
-	return []event.FieldError{{Message: "the rules cannot be applied: " + err.Error()}}
-}
-
 // jsonPath returns a field path with the names used in JSON.
-func jsonPath(descriptor protoreflect.MessageDescriptor, fieldPath *validate.FieldPath) string {
+func jsonPath(descriptor protoreflect.MessageDescriptor, fieldPath *validate.FieldPath, wording Wording) string {
 	var b strings.Builder
 	for i, element := range fieldPath.GetElements() {
 		if i > 0 {
@@ -174,6 +171,11 @@ func jsonPath(descriptor protoreflect.MessageDescriptor, fieldPath *validate.Fie
 		}
 
 		b.WriteString(name)
+		if wording == WithoutValues && element.HasSubscript() && !element.HasIndex() {
+			b.WriteString(hiddenKey)
+			continue
+		}
+
 		switch element.WhichSubscript() {
 		case validate.FieldPathElement_Index_case:
 			b.WriteString("[" + strconv.FormatUint(element.GetIndex(), 10) + "]")

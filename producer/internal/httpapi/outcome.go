@@ -195,7 +195,7 @@ func attemptOf(outcome wire.Outcome, events []api.EventRef) api.Attempt {
 	if outcome.Kind != event.Accepted {
 		problem := api.ProblemOfOutcome(outcome)
 		out.Code = problem.Code
-		out.Detail = problem.Detail
+		out.Detail = wire.Explain(problem.Detail, outcome.Fields)
 	}
 
 	return out

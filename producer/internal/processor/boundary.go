@@ -101,7 +101,7 @@ func (h *commandHandler) decideTransaction(part *partition, att *attempt) (err e
 			err = loader.err
 		}
 	}()
-	tx := &aggregates.Tx{Command: *att.cmd, Member: part.typ.Member, Load: loader.load}
+	tx := &aggregates.Tx{Command: *att.cmd, Member: part.typ.Member, Load: loader.load, Personal: part.typ.Personal}
 	body := att.body
 	if att.trial == "" {
 		err = tx.Run(body)

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
@@ -63,6 +64,10 @@ func (p *partition) eraseLoaded(ctx context.Context, log *slog.Logger) error {
 // errors forever.
 func redactOutcome(outcome *wire.Outcome) {
 	outcome.Message = personal.Redact(outcome.Message)
+	if outcome.HasApplicationText() { // for example, a transaction has taken a value for the ID of a stream
+		outcome.Message = usercode.Redact(outcome.Message)
+	}
+
 	for i := range outcome.Fields {
 		outcome.Fields[i].Field = personal.Redact(outcome.Fields[i].Field)
 	}

@@ -12,8 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -343,4 +346,21 @@ func TestMalformedCommandQuotesNoValue(t *testing.T) {
 	if outcome.Kind != event.Invalid || strings.Contains(outcome.Message, "Quirinal") {
 		t.Errorf("got %v with the message %q, want an invalid command without the name", outcome.Kind, outcome.Message)
 	}
+}
+
+func TestInvalidCommandQuotesNoValue(t *testing.T) {
+	env := newErasureEnv(t)
+	env.typ = aggregates.MustTypeOf(decider.New[*hotelv1.Guest]("account",
+		decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.Attachments) (decider.Events, error) {
+			return nil, nil
+		}),
+		decider.Apply(func(*hotelv1.Guest, *hotelv1.Registered) {})))
+	env.start(env.dir)
+
+	body, err := codec.Marshal(&hotelv1.Attachments{Single: &anypb.Any{TypeUrl: "Quirinal"}})
+	require.NoError(t, err)
+	cmd := wire.Command{Stream: "a", Type: "hotel.v1.Attachments"}
+	outcome, err := env.commands.Do(env.context(time.Minute), cmd, "account", codec.ContentTypeProtobuf, body)
+	require.NoError(t, err)
+	assert.Equal(t, "the command breaks the rules of its schema: single is not valid", outcome.Explanation())
 }

@@ -18,8 +18,8 @@ type causedRejection struct {
 }
 
 // causedRejectionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
-// caller waits for it.
-func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome) (causedRejection, bool) {
+// caller waits for it. isPersonal is true if the command's log has personal fields.
+func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome, isPersonal bool) (causedRejection, bool) {
 	isCaused := cmd.CausationID != "" || from.isOtherProgram(cmd)
 	if outcome.Kind == event.Accepted || !isCaused {
 		return causedRejection{}, false
@@ -28,6 +28,11 @@ func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome) (
 	// Deadlines are read from a list. Whenever the list lags behind the log, a command can be sent for an old deadline.
 	if outcome.Kind == event.Conflict && outcome.Code == wire.CodeNotDue {
 		return causedRejection{}, false
+	}
+
+	message := outcome.Explanation()
+	if isPersonal && outcome.HasApplicationText() { // The field errors of a handler are likely to quote values.
+		message = outcome.Message
 	}
 
 	return causedRejection{
@@ -43,7 +48,7 @@ func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome) (
 			"causationId", cmd.CausationID,
 			"outcome", outcome.Kind.String(),
 			"code", outcome.Code,
-			"message", outcome.Message,
+			"message", message,
 			"deadLettered", outcome.DeadLettered,
 		},
 	}, true

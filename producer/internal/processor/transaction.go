@@ -193,7 +193,8 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 		}
 
 		t.outcomes = append(t.outcomes, outcomeSummary{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
-		if rejection, ok := causedRejectionOf(&w.handler.scratch.command, &w.handler.scratch.sender, &outcome); ok {
+		scratch := &w.handler.scratch
+		if rejection, ok := causedRejectionOf(&scratch.command, &scratch.sender, &outcome, owned.part.typ.Personal); ok {
 			t.causedRejections = append(t.causedRejections, rejection)
 		}
 		if outcome.Kind == event.Denied {

@@ -24,7 +24,7 @@ func (h *commandHandler) decodeBody(
 		return h.scratch.validBody.message, nil, nil
 	}
 
-	body, violation, err = decodeAndValidate(typ, cmd.Type, contentType, data)
+	body, violation, err = decodeAndValidate(part.typ, typ, cmd.Type, contentType, data)
 	if h.reportIfPanic(part, cmd, "", err) {
 		return nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
 	}
@@ -34,11 +34,11 @@ func (h *commandHandler) decodeBody(
 
 // decodeAndValidate returns a body and the result of schemaViolation. A panic of the codec becomes an error.
 func decodeAndValidate(
-	typ *aggregates.Type, commandType, contentType string, data []byte,
+	log, typ *aggregates.Type, commandType, contentType string, data []byte,
 ) (body any, violation *event.Rejection, err error) {
 	err = usercode.Catch(func() (err error) {
 		if body, err = typ.Codec.DecodeCommand(commandType, contentType, data); err == nil {
-			violation = schemaViolation(typ, body)
+			violation = schemaViolation(log, typ, body)
 		}
 
 		return err
@@ -46,8 +46,8 @@ func decodeAndValidate(
 	return body, violation, err
 }
 
-// schemaViolation returns why a body does not match its schema, or nil if it does.
-func schemaViolation(typ *aggregates.Type, body any) *event.Rejection {
+// schemaViolation returns why a body does not match its schema, or nil if it does. log is typ, or its boundary.
+func schemaViolation(log, typ *aggregates.Type, body any) *event.Rejection {
 	// The handler would ignore an unknown field, such as the amount that a later release adds to a refund.
 	if message, ok := body.(proto.Message); ok {
 		if field := codec.UnknownField(message); field != "" {
@@ -59,10 +59,10 @@ func schemaViolation(typ *aggregates.Type, body any) *event.Rejection {
 		}
 	}
 
-	if fields := typ.Codec.ValidateCommand(body); len(fields) > 0 {
+	if fields := typ.Violations(body, log.Personal); len(fields) > 0 {
 		return &event.Rejection{
 			Code:    wire.CodeInvalid,
-			Message: "the command breaks the rules of its schema",
+			Message: "the command " + wire.BreaksSchema,
 			Fields:  fields,
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // RefusalParams are the parameters of ListRefusals.
@@ -63,7 +64,7 @@ func refusalOf(stored *readstore.Refusal) api.Refusal {
 		CommandID: stored.CommandID,
 		Command:   stored.Command,
 		Code:      stored.Code,
-		Detail:    stored.Message,
+		Detail:    wire.Explain(stored.Message, stored.Fields),
 		Time:      stored.Time.UTC(),
 	}
 	if claimed, isUnverified := strings.CutPrefix(stored.Tenant, readstore.UnverifiedMark); isUnverified {

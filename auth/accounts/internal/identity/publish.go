@@ -79,7 +79,7 @@ func (s *Service) publishChange(ctx context.Context, change accountdb.Change) er
 	case outcome.Kind != event.Accepted:
 		return fmt.Errorf("%w: record user %s: the outcome is %s: %s: %s; it needs identity's signing keys, and a "+
 			"policy that permits %s to Service::%q",
-			event.ErrConfig, change.User, outcome.Kind, outcome.Code, outcome.Message, command.Type, ServiceName)
+			event.ErrConfig, change.User, outcome.Kind, outcome.Code, outcome.Explanation(), command.Type, ServiceName)
 	}
 
 	return s.cfg.Accounts.MarkSent(ctx, change)
