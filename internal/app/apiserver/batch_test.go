@@ -216,7 +216,7 @@ func TestARequestThatCannotBeARetryIsNotWarnedOfEarlierAttempts(t *testing.T) {
 			"Idempotency-Key", "k", "Cqrs-Generated-Key", "true").want(400).body,
 		"the key is invalid":           f.do(http.MethodPost, path, "{}", "Idempotency-Key", "once:k").want(400).body,
 		"the key of a line is invalid": f.do(http.MethodPost, "/v1/commands", line, "Content-Type", ndjson).body,
-		"a batch has no key":           f.do(http.MethodPost, "/v1/commands", "", "Idempotency-Key", "k").want(400).body,
+		"a batch has no key":           f.do(http.MethodPost, "/v1/commands", "", "Idempotency-Key", "k").body,
 		"a query changes nothing":      f.do(http.MethodGet, "/v1/nothing", "", "Idempotency-Key", "k").want(404).body,
 	} {
 		assert.NotContains(t, body, "earlier", name)

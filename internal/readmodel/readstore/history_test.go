@@ -241,8 +241,8 @@ func TestOutcomes(t *testing.T) {
 	}
 
 	for _, absent := range []struct{ stream, id string }{{"o1", "x"}, {"o2", accepted.CommandID}} {
-		if _, err := h.Outcome(t.Context(), "order", event.StreamID(absent.stream), attemptOf(absent.id), ""); !errors.Is(err,
-			event.ErrNotFound) {
+		_, err := h.Outcome(t.Context(), "order", event.StreamID(absent.stream), attemptOf(absent.id), "")
+		if !errors.Is(err, event.ErrNotFound) {
 			t.Errorf("%v: %v", absent, err)
 		}
 	}
@@ -269,7 +269,8 @@ func TestOutcomes(t *testing.T) {
 	}
 
 	attempt(101, func(o *wire.Outcome) { o.Kind, o.Code = event.Rejected, "order_not_paid" })
-	if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), ""); err != nil || got.Kind != event.Rejected ||
+	if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), ""); err != nil ||
+		got.Kind != event.Rejected ||
 		got.Code != "order_not_paid" {
 		t.Errorf("rejected: %+v, %v", got, err)
 	}
@@ -282,7 +283,8 @@ func TestOutcomes(t *testing.T) {
 		o.Kind = event.Invalid
 		o.Code = "command_id_reused"
 	})
-	if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), ""); err != nil || got.Kind != event.Accepted ||
+	if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), ""); err != nil ||
+		got.Kind != event.Accepted ||
 		got.CommandOffset != 102 || got.Replayed {
 		t.Errorf("accepted: %+v, %v", got, err)
 	}
@@ -341,7 +343,8 @@ func TestOutcomes(t *testing.T) {
 	}
 
 	for caller, want := range map[string]int64{"user:ada": 105, "user:eve": 106, "user:bea": 102} {
-		if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), caller); err != nil || got.CommandOffset != want {
+		if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf("k"), caller); err != nil ||
+			got.CommandOffset != want {
 			t.Errorf("for %s: %+v, %v", caller, got, err)
 		}
 	}

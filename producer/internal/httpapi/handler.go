@@ -98,7 +98,7 @@ type Commands interface {
 	// Publish returns once the command is durable.
 	Publish(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (transport.Receipt, error)
 	// Do publishes a command and waits for its outcome until the context's deadline. event.ErrUnavailable means that
-	// the command was not published. transport.PendingError means that the command was published and has no outcome yet.
+	// the command was not published. transport.PendingError means that it was published and has no outcome yet.
 	// After any other event.ErrOutcomeUnknown, the command may have been published.
 	Do(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
 	// Await is like Do, but also waits for an event that follows from the command. See publisher.KafkaTransport.

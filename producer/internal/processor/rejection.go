@@ -19,7 +19,9 @@ type causedRejection struct {
 
 // causedRejectionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
 // caller waits for it. isPersonal is true if the command's log has personal fields.
-func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome, isPersonal bool) (causedRejection, bool) {
+func causedRejectionOf(
+	cmd *wire.Command, from *sender, outcome *wire.Outcome, isPersonal bool,
+) (causedRejection, bool) {
 	isCaused := cmd.CausationID != "" || from.isOtherProgram(cmd)
 	if outcome.Kind == event.Accepted || !isCaused {
 		return causedRejection{}, false

@@ -194,7 +194,8 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 
 		t.outcomes = append(t.outcomes, outcomeSummary{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
 		scratch := &w.handler.scratch
-		if rejection, ok := causedRejectionOf(&scratch.command, &scratch.sender, &outcome, owned.part.typ.Personal); ok {
+		isPersonal := owned.part.typ.Personal
+		if rejection, ok := causedRejectionOf(&scratch.command, &scratch.sender, &outcome, isPersonal); ok {
 			t.causedRejections = append(t.causedRejections, rejection)
 		}
 		if outcome.Kind == event.Denied {
