@@ -195,7 +195,9 @@ func declineClientMetrics(c *kfake.Cluster) {
 			_, _ = rand.Read(resp.ClientInstanceID[:]) // Java clients reject a response without an ID
 		}
 
-		resp.PushIntervalMillis = int32(time.Hour / time.Millisecond) // until the client's next request
+		// This is the time until the client's next request, and Kafka's default. With an hour, librdkafka repeats the
+		// request in a busy loop.
+		resp.PushIntervalMillis = int32(5 * time.Minute / time.Millisecond)
 		return resp, nil, true
 	})
 }
