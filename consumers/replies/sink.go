@@ -124,6 +124,8 @@ func (w *writer) connectLocked(ctx context.Context) (err error) {
 
 	// An idempotent producer would ignore the timeout once it has sent a record.
 	options := []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0)}
+	// Every client must be able to read replies, and KafkaJS cannot read the default, Snappy, without a plug-in.
+	options = append(options, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if w.client, err = kafkaclient.New(slices.Concat(w.kafka, options)...); err != nil {
 		return err
 	}
