@@ -99,6 +99,7 @@ nav:
           - guides/inbound.md
           - guides/outbound.md
           - guides/readers.md
+          - guides/kafka-clients.md
           - guides/trusted-topics.md
           - guides/service-keys.md
           - guides/workers.md

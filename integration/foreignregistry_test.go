@@ -188,7 +188,7 @@ type pythonClient struct {
 }
 
 func newPythonClient(t *testing.T) pythonClient {
-	client := pythonClient{t: t, python: virtualenv(t, "testdata/registry/requirements.txt"), dir: t.TempDir()}
+	client := pythonClient{t: t, python: harness.Virtualenv(t, "testdata/registry/requirements.txt"), dir: t.TempDir()}
 	require.NoError(t, os.CopyFS(client.dir, os.DirFS("testdata/registry")))
 	client.run("-m", "grpc_tools.protoc", "-I.", "--python_out=.", "arrivals.proto")
 	return client

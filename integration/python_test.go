@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -34,7 +33,7 @@ func TestPythonConsumer(t *testing.T) {
 		f.post(200, path+"pay", `{}`)
 	}
 
-	python := virtualenv(t, "../docs/examples/python/requirements.txt")
+	python := harness.Virtualenv(t, "../docs/examples/python/requirements.txt")
 	run := func(args ...string) (string, error) {
 		args = append([]string{
 			"../docs/examples/python/consume.py", "--brokers", s.Brokers, "--asyncapi",
@@ -104,26 +103,4 @@ func TestPythonConsumer(t *testing.T) {
 	}
 
 	r.Stop(t)
-}
-
-// virtualenv installs an example's requirements from the package index into a virtual environment, and returns the
-// path of its interpreter. If Docker is available, Python with venv must be, too.
-func virtualenv(t *testing.T, requirements string) string {
-	t.Helper()
-	dir := t.TempDir()
-	python := filepath.Join(dir, "bin", "python")
-	for _, args := range [][]string{
-		{"python3", "-m", "venv", dir},
-		{python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", requirements},
-	} {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-		defer cancel()
-		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-		cmd.Env = os.Environ()
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
-		}
-	}
-
-	return python
 }

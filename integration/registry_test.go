@@ -71,7 +71,7 @@ func TestSchemaRegistry(t *testing.T) {
 	}
 
 	run("./protos.sh", "asyncapi.json", "src/main/protobuf")
-	python := virtualenv(t, "../docs/examples/registry/requirements.txt")
+	python := harness.Virtualenv(t, "../docs/examples/registry/requirements.txt")
 	run(python, "-m", "grpc_tools.protoc", "-I", "src/main/protobuf", "--python_out=.",
 		"cqrsflow/type/v1/money.proto", "order/v1/events.proto")
 	if got := run(python, "read.py", f.Brokers); got != want {

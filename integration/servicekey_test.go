@@ -113,7 +113,7 @@ func TestServiceKeyPublishers(t *testing.T) {
 	}
 
 	t.Run("Python", func(t *testing.T) {
-		python := virtualenv(t, filepath.Join(example, "requirements.txt"))
+		python := harness.Virtualenv(t, filepath.Join(example, "requirements.txt"))
 		placeOrders(t, "python-", python, "publish.py")
 		signInBoundary(t, "python", python, "publish.py")
 	})
