@@ -35,6 +35,9 @@ func UnknownFieldIn(data []byte, m proto.Message) string {
 type knownFields struct {
 	message protoreflect.MessageDescriptor
 	fields  map[protowire.Number]knownField
+	// scalars has the bit 1<<n if field n is declared and may have any value, because it is neither a message nor
+	// an enum. Most fields are like that, and need no lookup.
+	scalars uint64
 	// hasEnums is true if the message or a nested message has a field of an enum type.
 	hasEnums bool
 }
@@ -67,6 +70,9 @@ func knownFieldsOf(message protoreflect.MessageDescriptor) *knownFields {
 		}
 
 		known.fields[declared.Number()] = field
+		if field.enum == nil && field.nested == nil {
+			known.scalars |= 1 << declared.Number() // no bit for numbers above 63
+		}
 	}
 
 	knownFieldsByType.Store(message, known)
@@ -98,6 +104,10 @@ func (k *knownFields) findUnknown(data []byte) string {
 
 		value := data[tagSize : tagSize+size]
 		data = data[tagSize+size:]
+		if k.scalars&(1<<number) != 0 {
+			continue
+		}
+
 		switch wireType {
 		case protowire.BytesType:
 			value, _ = protowire.ConsumeBytes(value)
