@@ -9,8 +9,9 @@ import (
 // filter avoids most lookups in the deduplication window: it recognises nearly all new commands as new without reading
 // the store. It is a chain of Bloom filters (Bloom 1970), which grow up to as many commands as the window must
 // contain, so that a quiet partition needs little memory. A Bloom filter is removed when all of its commands have left
-// the window. With 16 bits per command and 4 probes, each Bloom filter causes an unnecessary lookup for about one new
-// command in 400.
+// the window. All bits of a command are in one block, so that a lookup reads the main memory only once for each Bloom
+// filter (Putze, Sanders and Singler 2007). With 16 bits per command and 6 probes, each Bloom filter causes an
+// unnecessary lookup for about one new command in 800.
 type filter struct {
 	generations []generation // oldest first
 	count       int          // commands in the newest generation
@@ -29,12 +30,15 @@ type generation struct {
 
 const (
 	bitsPerCommand    = 16
-	probesPerKey      = 4
+	probesPerKey      = 6
 	minFilterCapacity = 1 << 10 // commands
 	bitsPerWord       = 64
+	// A block has the size of a CPU's cache line.
+	wordsPerBlock = 8
+	bitsPerBlock  = wordsPerBlock * bitsPerWord
 	// The first generation is sized for at most firstCapacity commands, and each further one is growthFactor times as
 	// large.
-	firstCapacity = 250_000
+	firstCapacity = 256_000
 	growthFactor  = 4
 )
 
@@ -51,7 +55,7 @@ func (f *filter) add(key CommandKey, epoch int64) {
 		f.generations = slices.DeleteFunc(f.generations, func(g generation) bool {
 			return Expired(g.epoch, epoch)
 		})
-		wordCount := (capacity*bitsPerCommand + bitsPerWord - 1) / bitsPerWord
+		wordCount := (capacity*bitsPerCommand + bitsPerBlock - 1) / bitsPerBlock * wordsPerBlock
 		f.generations = append(f.generations, generation{words: make([]uint64, wordCount)})
 		f.count = 0
 	}
@@ -95,17 +99,19 @@ func (f *filter) mayContain(key CommandKey) bool {
 }
 
 // probe calls visit for each of the key's bits in a Bloom filter, and reports whether all calls returned true. It stops
-// at the first false. The key is already a cryptographic hash, so each group of 4 bytes selects one bit.
+// at the first false. The key is already a cryptographic hash, so its first 4 bytes select a block, and each further
+// pair of bytes selects one bit in that block.
 func (f *filter) probe(words []uint64, key CommandKey, visit func(*uint64, uint64) bool) bool {
 	if len(words) == 0 {
 		return false
 	}
 
+	// Scale the 32-bit hash to the number of blocks. This is faster than a division.
+	blockIndex := uint64(binary.LittleEndian.Uint32(key[:])) * uint64(len(words)/wordsPerBlock) >> 32
+	block := words[blockIndex*wordsPerBlock:]
 	for i := range probesPerKey {
-		hash := binary.LittleEndian.Uint32(key[4*i:])
-		// Scale the 32-bit hash to the number of bits. This is faster than a division.
-		bitIndex := uint64(hash) * uint64(len(words)*bitsPerWord) >> 32
-		if !visit(&words[bitIndex/bitsPerWord], 1<<(bitIndex%bitsPerWord)) {
+		bitIndex := binary.LittleEndian.Uint16(key[4+2*i:]) % bitsPerBlock
+		if !visit(&block[bitIndex/bitsPerWord], 1<<(bitIndex%bitsPerWord)) {
 			return false
 		}
 	}
