@@ -114,6 +114,7 @@ func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, er
 // decideAll decides the polled commands, and stops at the first error.
 func (t *transaction) decideAll(fetches kgo.Fetches) (err error) {
 	defer t.w.deciding.Store(nil)
+	t.outcomes = make([]outcomeSummary, 0, fetches.NumRecords())
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 		if len(f.Records) > 0 && err == nil {
 			err = t.decide(f)

@@ -288,6 +288,10 @@ func (s *Store) Page(from Cursor, minOffset int64) (page Page, next Cursor, err 
 		}
 
 		if offset, _ := binary.Varint(value); offset >= minOffset {
+			if page.Commands == nil {
+				page.Commands = make([]byte, 0, pageBytes)
+			}
+
 			page.Epoch = epoch
 			page.Commands = appendPageEntry(page.Commands, CommandKey(key[numberedPrefixLen:]), value)
 		}
