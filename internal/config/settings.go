@@ -158,7 +158,7 @@ type Processor struct {
 	SnapshotEvents int           `key:"processor.snapshot_events" default:"100000" min:"1" help:"Number of events per partition after which the changed streams are written to the snapshots topic. They are written after ten minutes at the latest."`
 	Reject         []string      `key:"processor.reject" help:"Commands to reject without running the aggregate, because it hangs or crashes on them. An entry is a position as shown in log messages (order/3@17), a stream (order/o-1) or a command type (order.v1.PayOrder)."`
 	EventBytes     Size          `key:"processor.event_bytes" default:"900KiB" min:"1KiB" max:"100MiB" help:"Maximum size of an event; the brokers' message.max.bytes must be larger."`
-	CacheBytes     Size          `key:"processor.cache_bytes" default:"128MiB" min:"2MiB" max:"1024GiB" help:"Memory for caches: half for decoded states, and half for reads from the local stores of all partitions. Write buffers use another 16 MiB for each partition that has been busy, and up to 32 MiB if the disk falls behind."`
+	CacheBytes     Size          `key:"processor.cache_bytes" default:"128MiB" min:"2MiB" max:"1024GiB" help:"Memory for caches: half for decoded states above 1 KiB, and half for reads from the local stores of all partitions. Write buffers use another 16 MiB for each partition that has been busy, and up to 32 MiB if the disk falls behind."`
 }
 
 // History configures the read model "history".

@@ -41,7 +41,7 @@ func newProcessorMetrics(repairs *prometheus.CounterVec) *processorMetrics {
 			Buckets: prometheus.ExponentialBuckets(1, 4, 9),
 		}),
 		loadedStreams: metrics.NewCounter("cqrsflow_streams_loaded_total",
-			"Streams that the processor loaded to decide commands, by source: its cache or the local store.",
+			"Streams with a state above 1 KiB that the processor loaded, by source: its cache or the local store.",
 			"aggregate", "from"),
 		restoreSeconds: metrics.NewHistogram("cqrsflow_restore_seconds",
 			"Time from the assignment of a partition until it processes commands.",

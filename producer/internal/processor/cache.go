@@ -37,6 +37,9 @@ func (b *budget) share() int { return int(b.bytes / max(1, b.open.Load())) }
 
 // cache keeps the decoded states of a partition's most recently used streams, up to its share of the budget. States are
 // immutable, so entries can be returned without copying. It must be used by one goroutine at a time.
+//
+// It does not keep states that the store has inline. Reading such a state again takes a few microseconds. Keeping it
+// costs more, because the garbage collector visits all objects of all cached states in each of its cycles (ADR 118).
 type cache struct {
 	budget  *budget
 	used    int // bytes
@@ -70,13 +73,14 @@ func (c *cache) get(id event.StreamKey) (*loadedStream, bool) {
 	return el.Value.(*loadedStream), true
 }
 
-// put adds or replaces a stream. Then it evicts the least recently used streams until the cache fits its share.
+// put replaces a stream, or only removes it if its state is inline. Then it evicts the least recently used streams
+// until the cache fits its share.
 func (c *cache) put(stream *loadedStream) {
 	if element, ok := c.entries[stream.id]; ok {
-		c.used += stream.bytes - element.Value.(*loadedStream).bytes
-		element.Value = stream
-		c.order.MoveToFront(element)
-	} else {
+		c.remove(element)
+	}
+
+	if !stream.inlined {
 		c.entries[stream.id] = c.order.PushFront(stream)
 		c.used += stream.bytes + entryOverhead
 	}

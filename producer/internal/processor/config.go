@@ -52,7 +52,8 @@ type Config struct {
 	// to 512 MiB. A transaction may write four times as much. A command that exceeds the limit is fetched alone.
 	// Default 16 MiB.
 	BatchBytes int
-	// CacheBytes limits the decoded states in memory, at least 1 MiB. All partitions share it equally. Default 64 MiB.
+	// CacheBytes limits the decoded states in memory, at least 1 MiB. All partitions share it equally. Only states that
+	// are larger than InlineBytes are cached. Default 64 MiB.
 	CacheBytes int
 	// StoreCacheBytes is the size of the read cache that the local stores of all partitions share, at least 1 MiB. In
 	// addition, each store that has been busy uses 16 MiB for data that is not on disk yet, and up to 32 MiB while its
@@ -138,7 +139,8 @@ type Hooks struct {
 	// committed.
 	Transaction func(commands int, took time.Duration, committed bool)
 	// Loaded is called after each transaction, for each of its partitions, with the number of streams that were in the
-	// cache and the number that had to be read from the local store. New streams are not counted.
+	// cache and the number that had to be read from the local store. New streams and inline states are not counted,
+	// because they are never cached.
 	Loaded func(aggregate string, cached, read int)
 	// Restored is called when a partition begins to serve, with the number of its events and how long restoring took.
 	Restored func(aggregate string, partition int32, events int64, took time.Duration)

@@ -51,10 +51,14 @@ func (p *partition) loadObserved(
 		}
 	}
 
-	stream = &loadedStream{id: id, typ: typ, Snapshot: typ.EmptySnapshot()}
+	stream = &loadedStream{id: id, typ: typ}
 	head, ok, err := p.store.Head(id)
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
+	}
+
+	if head.Inline == nil {
+		stream.Snapshot = typ.EmptySnapshot()
 	}
 
 	if !ok {
@@ -62,7 +66,6 @@ func (p *partition) loadObserved(
 		return stream, nil
 	}
 
-	p.storeReads++
 	stream.head = head
 	stream.storedVersion = head.Version
 	stream.RecordedTime = time.Unix(0, head.RecordedTime).UTC()
@@ -79,6 +82,7 @@ func (p *partition) loadObserved(
 		return stream, nil
 	}
 
+	p.storeReads++
 	if head.Snapshot > 0 {
 		found, err := p.store.Snapshot(id, func(b []byte) error {
 			stream.bytes = len(b)

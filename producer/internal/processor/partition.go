@@ -64,7 +64,7 @@ type partition struct {
 
 	overlay overlay
 	// cacheHits and storeReads count the streams that a transaction found in the cache, and that it read from the
-	// store.
+	// store. They do not count inline states.
 	cacheHits, storeReads int
 }
 

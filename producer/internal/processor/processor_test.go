@@ -76,7 +76,10 @@ func TestLoadsAreCounted(t *testing.T) {
 	l := newTestEnv(t, 1)
 	type loads struct{ cached, read int }
 	reported := make(chan loads, 10)
-	cfg := func(c *Config) { c.Hooks.Loaded = func(_ string, cached, read int) { reported <- loads{cached, read} } }
+	cfg := func(c *Config) {
+		c.InlineBytes = -1 // inline states are not cached
+		c.Hooks.Loaded = func(_ string, cached, read int) { reported <- loads{cached, read} }
+	}
 	_, stop := l.startProcessor(cfg)
 	p := l.publisher()
 	for i, want := range []loads{{0, 0}, {1, 0}, {0, 1}} { // a new stream, the same one, and again after a restart

@@ -270,31 +270,41 @@ func (p *partition) writeMarker(marker *cqrsflowv1.CheckpointMarker, emit emit) 
 // snapshotRecord returns the snapshot record of a stream's state. It returns nil if the state cannot be read or is too
 // large. A restore must then read the stream's events.
 func (p *partition) snapshotRecord(id event.StreamKey) (*kgo.Record, error) {
-	stream, err := p.load(id)
-	if err != nil && !isUnreadable(err) {
+	head, state, err := p.storedState(id)
+	if err != nil || state == nil || len(state) > p.limits.eventBytes {
 		return nil, err
 	}
 
-	if err != nil {
-		// A stream that cannot be replayed gets no snapshot, and its commands are rejected.
-		return nil, nil //nolint:nilerr // see above
-	}
-
-	state, err := p.encodeState(stream)
-	if err != nil || len(state) > p.limits.eventBytes {
-		return nil, nil //nolint:nilerr // such a state gets no snapshot
-	}
-
 	value, err := proto.Marshal(&cqrsflowv1.Snapshot{
-		Version:                  int64(stream.Version),
-		EventOffset:              stream.head.Offset,
+		Version:                  int64(head.Version),
+		EventOffset:              head.Offset,
 		StateVersion:             p.typ.Version,
 		State:                    state,
-		RecordedTimeUnixNano:     stream.head.RecordedTime,
-		EffectiveTimeMaxUnixNano: stream.head.EffectiveMax,
+		RecordedTimeUnixNano:     head.RecordedTime,
+		EffectiveTimeMaxUnixNano: head.EffectiveMax,
 		Generation:               p.cp.Generation,
 	})
 	return &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(id), Value: value}, err
+}
+
+// storedState returns the head and the encoded state of a stream. The state is nil if it cannot be read or encoded.
+func (p *partition) storedState(id event.StreamKey) (head store.Head, state []byte, err error) {
+	head, _, err = p.store.Head(id)
+	if err == nil && head.Inline != nil {
+		return head, head.Inline, nil
+	}
+
+	// If the head could not be read, load fails as well, and finds out whether the store is damaged.
+	stream, err := p.load(id)
+	if isUnreadable(err) {
+		return head, nil, nil // the stream's commands are rejected
+	}
+	if err != nil {
+		return head, nil, err
+	}
+
+	state, _ = p.encoded(stream) // a restore reads the events instead
+	return stream.head, state, nil
 }
 
 // recordRound adds the round's progress in a committed transaction to the batch and its checkpoint.
