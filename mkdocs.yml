@@ -48,7 +48,6 @@ validation:
 
 # Links to source code lead to the repository.
 exclude_docs: |
-  /benchmarks/peer/
   /drills/
   /examples/
 
@@ -179,6 +178,7 @@ nav:
       - reference/experiments.md
       - Benchmarks:
           - benchmarks/README.md
+          - benchmarks/peers.md
           - benchmarks/failover.md
           - benchmarks/growth.md
           - benchmarks/queries.md

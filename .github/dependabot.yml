@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: gomod
-    directories: ["/", "/helm", "/tools"]
+    directories: ["/", "/benchmarks", "/helm", "/tools"]
     schedule: {interval: weekly}
     groups:
       go: {patterns: ["*"]}

@@ -87,11 +87,6 @@ func TestBenchmarksWithChildProcesses(t *testing.T) {
 			assert.Equal(t, runtime.GOOS == "linux", measured.CPU["project"] > 0)
 		}
 	})
-	t.Run("a peer that ends is an error", func(t *testing.T) {
-		code, _, errs := run(t, servers, "pipeline", "--orders=20", "--peer", os.Args[0]+" --help")
-		assert.Equal(t, 1, code)
-		assert.Contains(t, errs, "the process peer has ended early")
-	})
 	t.Run("ycsb", func(t *testing.T) {
 		code, out, errs := run(t, servers, "ycsb", "--accounts=20", "--rates=200", "--zipf=1", "--turn=1s", "--json")
 		require.Zero(t, code, errs)

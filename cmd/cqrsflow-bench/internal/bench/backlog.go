@@ -4,11 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net"
-	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -43,8 +40,6 @@ type backlog struct {
 type resultTables struct {
 	// list and history are quoted names.
 	list, history string
-	// isOrderEvent is the condition on the history that a search by stream needs to use the primary key.
-	isOrderEvent string
 }
 
 func publishBacklog(ctx context.Context, s *sandbox, orders, paymentDelay int) (*backlog, error) {
@@ -124,9 +119,8 @@ func (b *backlog) models() []readmodel.Indexed {
 
 func (b *backlog) tablesOf(version int) resultTables {
 	return resultTables{
-		list:         pgx.Identifier{b.names.Version("orders", version), "states"}.Sanitize(),
-		history:      pgx.Identifier{b.names.Version("history", version), "events"}.Sanitize(),
-		isOrderEvent: "aggregate = 'order'",
+		list:    pgx.Identifier{b.names.Version("orders", version), "states"}.Sanitize(),
+		history: pgx.Identifier{b.names.Version("history", version), "events"}.Sanitize(),
 	}
 }
 
@@ -183,33 +177,6 @@ func (b *backlog) measureRebuild(ctx context.Context) (PipelineRun, error) {
 	})
 }
 
-// measurePeer runs another program on the backlog. Its time begins only when it has created its tables.
-func (b *backlog) measurePeer(ctx context.Context, commandLine string) (PipelineRun, error) {
-	database := b.db.Store.Pool().Config().ConnConfig
-	jdbc := url.URL{
-		Scheme:   "jdbc:postgresql",
-		Host:     net.JoinHostPort(database.Host, strconv.Itoa(int(database.Port))),
-		Path:     database.Database,
-		RawQuery: url.Values{"user": {database.User}, "password": {database.Password}}.Encode(),
-	}
-	args := append(strings.Fields(commandLine), strings.Join(b.settings.Kafka.Brokers, ","), jdbc.String(),
-		b.env.topics.Commands, strconv.Itoa(len(b.lastOrders)))
-	peer, err := b.start(ctx, peerRun, args, b.parent.Stderr)
-	if err != nil {
-		return PipelineRun{}, err
-	}
-	defer peer.kill()
-
-	b.processes[peerRun] = peer
-	tables := resultTables{list: "peer.orders", history: "peer.events", isOrderEvent: "true"}
-	const exist = `SELECT to_regclass($1) IS NOT NULL AND to_regclass($2) IS NOT NULL`
-	if err := b.await(ctx, exist, tables.list, tables.history); err != nil {
-		return PipelineRun{}, err
-	}
-
-	return b.measure(ctx, peerRun, tables, func() error { return nil })
-}
-
 // measure times work, and the wait until the last rows of all partitions can be read. Then it checks the tables.
 func (b *backlog) measure(
 	ctx context.Context, name string, tables resultTables, work func() error,
@@ -223,7 +190,7 @@ func (b *backlog) measure(
 
 	for _, lastRows := range []string{
 		tables.list + ` WHERE id = ANY ($1)`,
-		tables.history + ` WHERE stream = ANY ($1) AND ` + tables.isOrderEvent,
+		tables.history + ` WHERE stream = ANY ($1) AND aggregate = 'order'`,
 	} {
 		query := `SELECT count(*) = cardinality($1::text[]) FROM ` + lastRows + ` AND version = 2`
 		if err := b.await(ctx, query, b.lastOrders); err != nil {

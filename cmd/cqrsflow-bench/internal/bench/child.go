@@ -28,6 +28,9 @@ type childSpec struct {
 	Role, Prefix, Database, Dir string
 }
 
+// peerRun is the role of the child that runs the handler with which queries are compared.
+const peerRun = "peer"
+
 // childFlags are the flags of a benchmark with child processes.
 type childFlags struct {
 	benchFlags
@@ -51,7 +54,7 @@ const stopTimeout = 20 * time.Second
 // start starts a program. If it ends by itself, the measurement fails. The caller must call close or kill.
 func (s *sandbox) start(ctx context.Context, name string, args []string, stdout io.Writer) (*process, error) {
 	ctx, stop := context.WithCancel(ctx)
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // the user names the program
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // it is this program
 	cmd.Env = s.parent.Environ
 	cmd.Stdout = stdout
 	cmd.Stderr = s.parent.Stderr

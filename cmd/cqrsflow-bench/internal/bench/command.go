@@ -21,7 +21,6 @@ type benchCmd struct {
 	Pipeline benchPipelineCmd `cmd:"" help:"Measure a backlog from the commands topic to the list and the history, and a rebuild of both."`
 	Queries  benchQueriesCmd  `cmd:"" help:"Measure queries of a list over HTTP, against a pgx handler on the same rows."`
 	YCSB     benchYCSBCmd     `cmd:"" name:"ycsb" help:"Measure YCSB-T: transfers between two accounts, from Kafka to Kafka, with one kill."`
-	Chart    benchChartCmd    `cmd:"" help:"Draw cqrsflow beside the table of events as SVG, from the output of shop --json."`
 }
 
 // Grammar returns the kong grammar of cqrsflow-bench.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -20,7 +19,6 @@ import (
 const (
 	liveRun    = "live"
 	rebuildRun = "rebuild"
-	peerRun    = "peer"
 )
 
 // PipelineReport is the result of the benchmark "pipeline".
@@ -29,13 +27,11 @@ type PipelineReport struct {
 	Inputs map[string]any `json:"inputs"`
 	// Runs are in the order in which they were measured.
 	Runs []PipelineRun `json:"runs"`
-	// Ratios contains the median rates of "live" and "rebuild", divided by that of the peer. It needs a peer.
-	Ratios map[string]float64 `json:"ratios,omitempty"`
 }
 
 // PipelineRun is one pass through a backlog.
 type PipelineRun struct {
-	// Name is "live", "rebuild" or "peer".
+	// Name is "live" or "rebuild".
 	Name string `json:"name"`
 	// Rate is in commands per second.
 	Rate float64 `json:"rate"`
@@ -60,25 +56,7 @@ func (r *PipelineReport) Table(w io.Writer) error {
 			run.Name, run.Rate, run.HistoryBytes, run.ListBytes, strings.Join(cpu, ", "))
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(r.Ratios)) {
-		fmt.Fprintf(tw, "%s to peer\t%.2f\n", name, r.Ratios[name])
-	}
-
 	return tw.Flush()
-}
-
-// ratiosToPeer returns PipelineReport.Ratios.
-func ratiosToPeer(runs []PipelineRun) map[string]float64 {
-	rates := map[string][]float64{}
-	for _, run := range runs {
-		rates[run.Name] = append(rates[run.Name], run.Rate)
-	}
-	if rates[peerRun] == nil {
-		return nil
-	}
-
-	ratioOf := func(name string) float64 { return math.Round(100*median(rates[name])/median(rates[peerRun])) / 100 }
-	return map[string]float64{liveRun: ratioOf(liveRun), rebuildRun: ratioOf(rebuildRun)}
 }
 
 // benchPipelineCmd is the subcommand "pipeline".
@@ -86,18 +64,14 @@ type benchPipelineCmd struct {
 	childFlags
 	Orders       int                 `default:"300000" help:"Number of orders. Each has two commands."`
 	PaymentDelay uint32              `default:"1000" help:"Number of orders between an order and its payment."`
-	Rounds       int                 `default:"2" help:"How often each side is measured. Every second round has the reverse order."`
+	Rounds       int                 `default:"2" help:"How often the backlog is measured."`
 	Search       bool                `help:"Also project the orders into Elasticsearch."`
-	Peer         string              `placeholder:"COMMAND" help:"A program to compare with."`
 	Settings     subcommand.Settings `embed:""`
 }
 
 // Help implements kong.HelpProvider.
 func (*benchPipelineCmd) Help() string {
-	return `With --payment-delay=100000, each row is written twice.
-
-The command of --peer gets four more arguments: the brokers, a JDBC URL with the password, the commands topic, and its
-number of partitions. It must fill the tables peer.events and peer.orders.`
+	return `With --payment-delay=100000, each row is written twice.`
 }
 
 func (c *benchPipelineCmd) Run(env *subcommand.Env) error {
@@ -124,46 +98,36 @@ func (c *benchPipelineCmd) Run(env *subcommand.Env) error {
 	}
 
 	return c.Measure(env, func(run Run) (Result, error) {
-		return c.compare(env.Ctx, servers{Run: run, parent: env, settings: settings, parts: parts})
+		return c.measureRounds(env.Ctx, servers{Run: run, parent: env, settings: settings, parts: parts})
 	})
 }
 
-// compare measures cqrsflow and the peer in turns, each time with a new backlog and a new database.
-func (c *benchPipelineCmd) compare(ctx context.Context, on servers) (*PipelineReport, error) {
+// measureRounds measures each round with a new backlog and a new database.
+func (c *benchPipelineCmd) measureRounds(ctx context.Context, on servers) (*PipelineReport, error) {
 	report := &PipelineReport{
 		Bench:  "pipeline",
 		Inputs: map[string]any{"orders": c.Orders, "rounds": c.Rounds, "search": c.Search, "apart": c.PaymentDelay},
 	}
-	sides := []func(context.Context, *backlog) ([]PipelineRun, error){c.measureOurs}
-	if c.Peer != "" {
-		sides = slices.Insert(sides, 0, c.measurePeer) // first, so that a wrong command fails soon
-	}
-
 	for range c.Rounds {
-		for _, measure := range sides {
-			err := on.inSandbox(ctx, func(ctx context.Context, s *sandbox) error {
-				published, err := publishBacklog(ctx, s, c.Orders, int(c.PaymentDelay))
-				if err != nil {
-					return err
-				}
-
-				runs, err := measure(ctx, published)
-				report.Runs = append(report.Runs, runs...)
-				return err
-			})
+		err := on.inSandbox(ctx, func(ctx context.Context, s *sandbox) error {
+			published, err := publishBacklog(ctx, s, c.Orders, int(c.PaymentDelay))
 			if err != nil {
-				return nil, err
+				return err
 			}
-		}
 
-		slices.Reverse(sides)
+			runs, err := c.measureRound(ctx, published)
+			report.Runs = append(report.Runs, runs...)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
 
-	report.Ratios = ratiosToPeer(report.Runs)
 	return report, nil
 }
 
-func (c *benchPipelineCmd) measureOurs(ctx context.Context, b *backlog) ([]PipelineRun, error) {
+func (c *benchPipelineCmd) measureRound(ctx context.Context, b *backlog) ([]PipelineRun, error) {
 	if c.Search {
 		server, err := newSearchServer(b.settings)
 		if err != nil {
@@ -180,9 +144,4 @@ func (c *benchPipelineCmd) measureOurs(ctx context.Context, b *backlog) ([]Pipel
 
 	rebuild, err := b.measureRebuild(ctx)
 	return []PipelineRun{live, rebuild}, err
-}
-
-func (c *benchPipelineCmd) measurePeer(ctx context.Context, b *backlog) ([]PipelineRun, error) {
-	run, err := b.measurePeer(ctx, c.Peer)
-	return []PipelineRun{run}, err
 }
