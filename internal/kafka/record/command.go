@@ -312,6 +312,9 @@ func EncodingAdvice(mediaType string, value []byte) string {
 	}
 }
 
+// HasCommandID reports whether the sender of a command has chosen its ID. Otherwise it has the DefaultCommandID.
+func HasCommandID(rec *kgo.Record) bool { return len(header(rec, hID)) > 0 }
+
 // DefaultCommandID returns the ID of a command that was sent without an ID: "<partition>-<offset>".
 func DefaultCommandID(partition int32, offset int64) string {
 	b := make([]byte, 0, 24)

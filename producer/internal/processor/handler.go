@@ -232,6 +232,12 @@ func (h *commandHandler) process(
 		return err
 	}
 
+	// A record without an ID repeats no other record. But its default ID can be taken, because a restore renumbers the
+	// offsets.
+	if previous != nil && previous.Offset != rec.Offset && !record.HasCommandID(rec) {
+		previous = nil
+	}
+
 	// An operator repeats an input because its effect is missing. A copy of the record is no such request.
 	if cmd.ReadAgain && previous != nil && !previous.HasEvents() && !h.scratch.sender.wasRepetition {
 		previous = nil

@@ -259,3 +259,14 @@ func TestLogLimiter(t *testing.T) {
 	require.True(t, isAllowed, "a minute later")
 	require.Equal(t, 3, omitted)
 }
+
+// A restored log has commands whose default IDs name offsets that new records will get.
+func TestRecordWithoutAnIDIsNeverARepetition(t *testing.T) {
+	client := startTrusting(newTestEnv(t, 1), "*;service=billing", func(*Config) {})
+	first := client.do(t, deposit("a", "ce_id=0-1"))
+	second := client.do(t, deposit("a"))
+
+	require.Equal(t, first.CommandID, second.CommandID)
+	require.False(t, second.Replayed, "the second deposit was taken for a repetition")
+	require.Equal(t, first.Version+1, second.Version)
+}
