@@ -23,7 +23,7 @@ type Definition struct {
 	Off bool
 	// Subscriber is nil for a projection or a search index.
 	Subscriber *subscriber.Spec
-	// Verify compares a search index with its lists. It is nil for other consumers.
+	// Verify compares a search index with its lists, if it has any. It is nil for other consumers.
 	Verify func(ctx context.Context, store *Store, progress func(done, total int64)) (Comparison, error)
 }
 

@@ -50,6 +50,11 @@ func dropUnusedVersions(ctx context.Context, services *program.Services) error {
 		return err
 	}
 
+	consumers := services.Program.Consumers(services.Settings)
+	versions = slices.DeleteFunc(versions, func(version consumerserver.Copy) bool {
+		return isWithoutPersonalData(version, consumerOf(version, consumers))
+	})
+
 	cutoff := time.Now().Add(-unusedVersionAge) // PostgreSQL records the real time, not the application's
 	var errs []error
 	for _, version := range versions {
@@ -93,18 +98,29 @@ func findVersionRemainders(ctx context.Context, services *program.Services, logs
 	consumers := services.Program.Consumers(services.Settings)
 	var remainders []Remainder
 	for _, version := range versions {
-		var consumer *consumerserver.Definition
-		hasName := func(c consumerserver.Definition) bool { return c.Model.Name() == version.Projection }
-		if i := slices.IndexFunc(consumers, hasName); i >= 0 {
-			consumer = &consumers[i]
-		}
-
-		if remainder, ok := versionRemainder(version, consumer, time.Now()); ok {
+		if remainder, ok := versionRemainder(version, consumerOf(version, consumers), time.Now()); ok {
 			remainders = append(remainders, remainder)
 		}
 	}
 
 	return append(remainders, abandonedIndexRemainders(ctx, services)...), nil
+}
+
+// consumerOf returns the consumer to which a version belongs, or nil if the program no longer has it.
+func consumerOf(version consumerserver.Copy, consumers []consumerserver.Definition) *consumerserver.Definition {
+	for i := range consumers {
+		if consumers[i].Model.Name() == version.Projection {
+			return &consumers[i]
+		}
+	}
+
+	return nil
+}
+
+// isWithoutPersonalData reports whether a version is known to have received no personal fields, as is the case for an
+// index of events that this release has built. consumer may be nil.
+func isWithoutPersonalData(version consumerserver.Copy, consumer *consumerserver.Definition) bool {
+	return consumer != nil && consumer.WithoutPersonalData && version.SchemaVersion == consumer.Model.SchemaVersion()
 }
 
 // abandonedIndexRemainders returns the search indexes that no erasure reaches, because PostgreSQL does not know them.
@@ -146,7 +162,7 @@ func versionRemainder(
 			"Elasticsearch if it has any.", name)
 	case !consumer.Kind.IsReadModel():
 		return Remainder{}, false // a subscriber has no rows
-	case consumer.WithoutPersonalData && version.SchemaVersion == consumer.Model.SchemaVersion():
+	case isWithoutPersonalData(version, consumer):
 		return Remainder{}, false
 	case consumer.Off:
 		return describe("is turned off, and keeps the data until it is turned on again or its index is deleted.")

@@ -81,8 +81,19 @@ func TestIndexOfEvents(t *testing.T) {
 			reasons[job.Stream] = job.Error
 		}
 		assert.Contains(t, reasons["acme/rejected"], "failed to parse field [price]")
-		assert.Contains(t, reasons["acme/panics"], "the document cannot be built")
+		assert.Contains(t, reasons["acme/panics"], "the documents cannot be built")
 		s.Jobs().Await(t, 1, "--state", "blocked")
+	})
+
+	t.Run("a deletion does not wait behind a dead letter", func(t *testing.T) {
+		s.book(t, "deleted", "bea", 1)
+		require.Contains(t, found(t, s.book(t, "deleted", "bea", 1002)), "acme/booking/deleted@1.0")
+		assert.NotContains(t, found(t, s.send(t, "bookings/deleted/anonymize", "{}")), "acme/booking/deleted@1.0")
+	})
+
+	t.Run("known dead letters do not prevent a rebuild", func(t *testing.T) {
+		s.book(t, "rejected", "bea", 1001) // The rebuild sends it in one batch with the stream's first dead letter.
+		s.Must(t, "projection", "rebuild", "ledger")
 	})
 
 	t.Run("a higher version indexes the events again", func(t *testing.T) {
@@ -93,4 +104,29 @@ func TestIndexOfEvents(t *testing.T) {
 		assert.Contains(t, s.awaitLedger(t), "acme/booking/rejected@1.1")
 		assert.NotEqual(t, former, s.activeIndex(t, "ledger"))
 	})
+}
+
+// An index keeps its name, but gets its documents from the events of a shared aggregate instead of the states of a
+// tenant's aggregate.
+func TestIndexOfStatesBecomesAnIndexOfEvents(t *testing.T) {
+	s := newSystem(t)
+	process := s.Serve(t, allRoles)
+	process.AwaitReady(t)
+	s.book(t, "a", "ada", 5)
+	s.awaitAgreement(t)
+	process.Terminate(t)
+
+	s.Configure("STAYS_SOURCE=profiles")
+	unchanged := s.Serve(t, "project")
+	assert.Equal(t, 1, unchanged.Exit(t))
+	assert.Contains(t, unchanged.Stderr.String(), "raise its Version")
+
+	s.Configure("STAYS_VERSION=2")
+	s.Serve(t, "command,api").AwaitReady(t)
+	response := s.get(t, "/v1/stays")
+	assert.Equal(t, http.StatusServiceUnavailable, response.Status, "the former index has tenants: %s", response)
+
+	s.Serve(t, "project").AwaitReady(t)
+	after := s.send(t, "profiles/ada/link", `{"guestId": "printer"}`)
+	assert.Contains(t, s.get(t, "/v1/stays", after).String(), "profile/ada@1.0")
 }

@@ -7,7 +7,7 @@ type Kind string
 const (
 	// Projection writes PostgreSQL tables. Lists and the history are projections, too.
 	Projection Kind = "projection"
-	// Index is a search index that contains a copy of a list's rows.
+	// Index is a search index whose documents come from events, or from the rows of lists.
 	Index Kind = "index"
 	// Subscriber calls functions. It is never rebuilt, because that would repeat its effects.
 	Subscriber Kind = "subscriber"

@@ -81,6 +81,10 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...rea
 func (s catalog) migrateModel(
 	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, model readmodel.ReadModel,
 ) error {
+	if err := s.checkSameSources(ctx, conn, model); err != nil {
+		return err
+	}
+
 	versions, err := s.register(ctx, conn, model)
 	if err != nil {
 		return fmt.Errorf("versions of %s: %w", model.Name(), err)

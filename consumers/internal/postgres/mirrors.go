@@ -2,10 +2,12 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
@@ -22,6 +24,30 @@ func (v *Versions) recordSources(ctx context.Context, version int) error {
 		`UPDATE {meta}.versions SET sources = $3, own_schema_version = $4 WHERE consumer = $1 AND version = $2`,
 		mirror.Name(), version, mirror.Sources(), mirror.OwnSchemaVersion())
 	return v.wrapError("record the sources", err)
+}
+
+// checkSameSources returns an error if a search index has other sources than its active version, but the same own
+// schema version. With fewer sources, its schema version is lower, which would be mistaken for a rollback.
+func (s catalog) checkSameSources(ctx context.Context, conn *pgx.Conn, model readmodel.ReadModel) error {
+	index, ok := model.(readmodel.SearchIndex)
+	if !ok {
+		return nil
+	}
+
+	var hasChanged bool
+	err := conn.QueryRow(ctx, s.SQL(`SELECT EXISTS (SELECT FROM {meta}.versions
+		WHERE consumer = $1 AND state = 'active' AND own_schema_version = $2
+			AND NOT (sources @> $3 AND sources <@ $3))`),
+		index.Name(), index.OwnSchemaVersion(), index.Sources()).Scan(&hasChanged)
+	switch {
+	case err != nil:
+		return fmt.Errorf("sources of %s: %w", index.Name(), err)
+	case hasChanged:
+		return fmt.Errorf("%w: the index %s was built from other lists or events than this program uses; raise its "+
+			"Version to rebuild it", event.ErrConfig, index.Name())
+	default:
+		return nil
+	}
 }
 
 // renewMirrors requests a new version of each search index that mirrors this read model.
@@ -64,15 +90,17 @@ func (v *Versions) renewMirrors(ctx context.Context, tx pgx.Tx, newVersion int) 
 
 // renewMirror requests a new version of a mirror. A new version that is already being built is kept if it was requested
 // after newVersion. Such a version has waited for newVersion, so it contains no outdated rows. A version without
-// sources has not been prepared by any process. It may stand for a combination of sources that no release has.
+// own_schema_version has not been prepared by any process. It may stand for a combination of sources that no release
+// has. A prepared version that does not read this list is kept, too.
 func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, mirror string, schemaVersion, newVersion int) error {
 	type mirrorVersion struct {
 		Version int
-		Waited  bool // whether it is being built, and was requested after newVersion
+		IsKept  bool
 	}
 	rows, _ := tx.Query(ctx,
-		v.store.SQL(`SELECT m.version, m.state = 'building' AND m.switched_at IS NULL AND m.began_at >= n.began_at
-			AND (m.sources <> '{}' OR m.schema_version = $4)
+		v.store.SQL(`SELECT m.version, m.state = 'building' AND m.switched_at IS NULL AND CASE
+				WHEN m.own_schema_version IS NULL THEN m.began_at >= n.began_at AND m.schema_version = $4
+				ELSE m.began_at >= n.began_at OR $2 <> ALL(m.sources) END
 		FROM {meta}.versions m, {meta}.versions n
 		WHERE m.consumer = $1 AND m.state IN ('building', 'retired') AND n.consumer = $2 AND n.version = $3`),
 		mirror, v.model.Name(), newVersion, schemaVersion)
@@ -80,7 +108,7 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, mirror string, sc
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(others, func(m mirrorVersion) bool { return m.Waited }) {
+	if slices.ContainsFunc(others, func(m mirrorVersion) bool { return m.IsKept }) {
 		return nil
 	}
 

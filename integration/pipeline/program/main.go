@@ -1,5 +1,5 @@
 // Command program is a hotel with tenants, personal data, replies, an index of events, and an index of states with
-// two joins. STAYS_VERSION and STAYS_PRICE_TYPE change the definition of the index of states.
+// two joins. STAYS_VERSION, STAYS_PRICE_TYPE and STAYS_SOURCE change the definition of the index of states.
 package main
 
 import (
@@ -98,6 +98,10 @@ func stayOf(source *elasticsearch.Source, booking *hotelv1.Booking) any {
 	return stay
 }
 
+func profileStays(_ *event.Recorded, signedUp *hotelv1.SignedUp) []elasticsearch.Object {
+	return []elasticsearch.Object{{"profile": signedUp.GetName()}}
+}
+
 // anySearch returns a query that passes a search on to an index, as a careless application might.
 func anySearch(index string) cqrsflow.Part {
 	return cqrsflow.Query(query.Spec[string]{
@@ -129,6 +133,10 @@ func main() {
 		Definition: fmt.Sprintf(definition, cmp.Or(os.Getenv("STAYS_PRICE_TYPE"), "long")),
 		Documents:  elasticsearch.From(bookings, stayOf, guestOf, profileOf),
 	}
+	if os.Getenv("STAYS_SOURCE") == "profiles" {
+		stays.Documents = elasticsearch.FromEvents(elasticsearch.On(profileStays))
+	}
+
 	indexes := []cqrsflow.Part{elasticsearch.Part(ledger, stays), anySearch("stays")}
 	if os.Getenv("STAYS_VERSION") == "none" {
 		indexes = []cqrsflow.Part{elasticsearch.Part(ledger)}

@@ -37,7 +37,7 @@ func (p *Program) Consumers(settings *config.Settings, personalStores ...string)
 	return all
 }
 
-// kindOrder is the order of consumers. A search index comes after the projection whose rows it copies.
+// kindOrder is the order of consumers. A search index comes after the projections whose rows it may copy.
 var kindOrder = []consumerinfo.Kind{consumerinfo.Projection, consumerinfo.Subscriber, consumerinfo.Index}
 
 // Verifiable returns the projections whose rows depend only on the events, so that they can be compared with the

@@ -144,8 +144,7 @@ func (q *liveQuery) rerun(ctx context.Context) (result *httpserver.ResponseBuffe
 		Aggregates: q.model.Aggregates,
 	})
 	if q.model.IsIndex {
-		// The model is a search index that mirrors the rows of a list. The index shows changes only after a refresh,
-		// and a query with Cqrs-After causes that refresh.
+		// A search index shows changes only after a refresh, and a query with Cqrs-After causes that refresh.
 		result, err = q.run(ctx, wire.FormatPositions(positions))
 		if !errors.Is(err, query.ErrBehind) {
 			return result, moved, err

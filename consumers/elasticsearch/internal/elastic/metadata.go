@@ -58,6 +58,17 @@ func (c *Client) CountRejected(ctx context.Context, name string) (int, error) {
 	return response.Count, nil
 }
 
+// HasTenants reports whether a search in a custom index can find the document of a tenant.
+func (c *Client) HasTenants(ctx context.Context, name string) (bool, error) {
+	var response struct{ Count int }
+	request := esapi.CountRequest{Index: []string{name}, Query: "_exists_:" + metadataField + ".tenant"}
+	if err := c.Do(ctx, request, &response); err != nil {
+		return false, fmt.Errorf("look for tenants in %s: %w", name, err)
+	}
+
+	return response.Count > 0, nil
+}
+
 func isMetadata(field string) bool {
 	return field == metadataField || strings.HasPrefix(field, metadataField+".")
 }

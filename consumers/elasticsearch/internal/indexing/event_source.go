@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -63,7 +64,7 @@ func (s eventSource) write(ctx context.Context, current status, batch *readmodel
 	w := &eventWriter{documents: s.index.events().Documents, rejected: map[string]error{}}
 	w.upload = upload{index: s.index, name: current.name, reject: w.reject}
 
-	var deleted []string
+	deleted := blockedDeletions(batch)
 	for i := range batch.Events {
 		e := &batch.Events[i]
 		if e.Type == aggregates.DeletedType {
@@ -86,6 +87,25 @@ func (s eventSource) write(ctx context.Context, current status, batch *readmodel
 	return w.rejections(batch)
 }
 
+// blockedDeletions returns the addresses of the streams whose deletion the batch queues behind a dead letter. Their
+// documents must not stay visible until an operator acts. Each deletion remains queued, so that it also removes the
+// documents that a retry adds.
+func blockedDeletions(batch *readmodel.Batch) (addresses []string) {
+	if batch.IsRetry {
+		return nil
+	}
+
+	var names record.Names
+	for _, letter := range batch.AddDeadLetters {
+		typ, _, _ := record.PeekEvent(batch.RecordAt(letter.Offset), &names)
+		if typ == aggregates.DeletedType {
+			addresses = append(addresses, letter.Stream.In(batch.Partition.Aggregate).String())
+		}
+	}
+
+	return addresses
+}
+
 // eventWriter sends the documents of the events in one batch.
 type eventWriter struct {
 	documents func(*event.Recorded) []any
@@ -95,12 +115,12 @@ type eventWriter struct {
 	rejected map[string]error
 }
 
-// addEvent adds the documents of an event to the upload. A tombstone takes the place of a document that cannot be
-// built, so that the rejected documents of an index can be counted.
+// addEvent adds the documents of an event to the upload.
 func (w *eventWriter) addEvent(ctx context.Context, e *event.Recorded) error {
 	values, err := usercode.CatchResult(func() ([]any, error) { return w.documents(e), nil })
 	if err != nil {
-		return w.addUnbuilt(ctx, documentID(e, 0), err)
+		w.reject(documentID(e, 0), fmt.Errorf("the documents cannot be built: %w", err))
+		return nil
 	}
 
 	metadata := elastic.Metadata{ID: e.Stream, Tenant: e.Tenant, Stream: e.Address().String()}
@@ -119,17 +139,12 @@ func (w *eventWriter) addValue(ctx context.Context, id string, metadata elastic.
 	encode := func() ([]byte, error) { return appendValue(w.document[:0], metadata, value) }
 	document, err := usercode.CatchResult(encode)
 	if err != nil {
-		return w.addUnbuilt(ctx, id, err)
+		w.reject(id, fmt.Errorf("the document cannot be encoded: %w", err))
+		return nil
 	}
 
 	w.document = document
 	return w.upload.add(ctx, id, eventDocumentVersion, document)
-}
-
-// addUnbuilt rejects a document that cannot be built, and adds its tombstone to the upload.
-func (w *eventWriter) addUnbuilt(ctx context.Context, id string, cause error) error {
-	w.reject(id, fmt.Errorf("the document cannot be built: %w", cause))
-	return w.upload.add(ctx, id, eventDocumentVersion, []byte(elastic.Rejected))
 }
 
 // removeStreams adds a tombstone to the upload for each document of the deleted streams. Only the index knows how many

@@ -68,8 +68,25 @@ func (q *Queried) Bind(ctx context.Context, tenant string) (context.Context, err
 	if err := q.refreshAfterSwitch(ctx, active); err != nil {
 		return nil, err
 	}
+	if err := q.checkTenancy(ctx, active); err != nil {
+		return nil, err
+	}
 
 	return context.WithValue(ctx, bindingKey{}, binding{index: q.index, active: active, tenant: tenant}), nil
+}
+
+// checkTenancy returns an error if this release would search without a tenant in the index of a release with tenants.
+func (q *Queried) checkTenancy(ctx context.Context, active indexState) error {
+	if active.isOfThisRelease || q.index.isTenanted() {
+		return nil
+	}
+
+	hasTenants, err := q.index.Client.HasTenants(ctx, active.name)
+	if hasTenants {
+		return errOtherRelease
+	}
+
+	return elastic.Explain(err)
 }
 
 type bindingKey struct{}

@@ -12,7 +12,8 @@ import (
 // checkReplacement returns an error if a new version of a custom index, which has been refreshed, has rejected more
 // documents than the active version. A mapping can be valid and still fit no document.
 func (v *Versions) checkReplacement(ctx context.Context, replacement status) error {
-	if v.index.Custom == nil {
+	// In an index of events, each rejection has a dead letter, and new dead letters prevent any switch.
+	if v.index.Custom == nil || v.index.events() != nil {
 		return nil
 	}
 
