@@ -70,8 +70,8 @@ func Copy(ctx context.Context, tx pgx.Tx, table string, columns []string, write 
 }
 
 // Row adds a row. Each value must be nil, or have exactly the type of its column: bool, int16, int32, int64, string,
-// []string (text[]), time.Time (timestamptz) or json.RawMessage (jsonb). A []byte is a bytea, or any other value in its
-// binary format. Row panics for other types.
+// []string (text[]), time.Time (timestamptz), Numeric or json.RawMessage (jsonb). A []byte is a bytea, or any other
+// value in its binary format. Row panics for other types.
 func (w *CopyWriter) Row(values ...any) error {
 	w.buffer = binary.BigEndian.AppendUint16(w.buffer, uint16(len(values)))
 	for _, value := range values {
@@ -112,6 +112,8 @@ func appendValue(data []byte, value any) []byte {
 		return append(append(data, jsonbVersion), v...)
 	case []string:
 		return appendTextArray(data, v)
+	case Numeric:
+		return v.appendBinary(data)
 	case int16:
 		return binary.BigEndian.AppendUint16(data, uint16(v))
 	case int32:

@@ -81,6 +81,10 @@ func (m Model) copiedColumns() []string {
 		columns = append(columns, listing.RelationColumn(relation))
 	}
 
+	for _, field := range m.List.Stored {
+		columns = append(columns, field.QuotedColumn())
+	}
+
 	return columns
 }
 
@@ -114,6 +118,10 @@ func (m Model) copyStream(rows *pg.CopyWriter, batch *readmodel.Batch, events []
 		} else {
 			values = append(values, strings.Join(users, userSeparator)) // at most one
 		}
+	}
+
+	for _, field := range m.List.Stored {
+		values = append(values, field.StoredValue(encoded.view))
 	}
 
 	return rows.Row(values...)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
@@ -111,4 +112,42 @@ func TestAFailureDuringCopyRejectsOnlyItsEvent(t *testing.T) {
 
 	_, err = side.States.Get(t.Context(), "plain-0", policy.All())
 	require.ErrorIs(t, err, event.ErrNotFound)
+}
+
+func TestTimesAndAmountsHaveColumns(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("9", 60) + "." + strings.Repeat("1", 20)
+	amounts := map[string]string{
+		"0": "0", "0.00": "0.00", "-0": "0", "7": "7", "9.50": "9.50", "-11.77": "-11.77", "10000": "10000",
+		"0.00001": "0.00001", "0012345.67890": "12345.67890", long: long,
+		"": "0", "-": "0", "1.": "0", ".5": "0", "1e3": "0", "NaN": "0", "1.2.3": "0", "1 2": "0", "9" + long: "0",
+	}
+	paid := time.Date(1999, 12, 31, 23, 59, 59, 999_999_999, time.UTC)
+
+	for name, copies := range map[string]int{"upsert": 1, "COPY": 10} {
+		side := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), listing.Options{})
+		var events []event.Recorded
+		for amount := range amounts {
+			sale := searchtest.Sale("ada", amount, "USD", "", "")
+			sale.PaidAt = timestamppb.New(paid)
+			for range copies {
+				events = append(events, side.Event(fmt.Sprint("s", len(events)), 1, sale))
+			}
+		}
+
+		side.Apply(events...)
+		rows, _ := side.Store.Pool().Query(t.Context(), `SELECT coalesce(state->'total'->>'amount', ''), total::text,
+			paid_at, shipped_at FROM cqrsflow_views.lab_tests`)
+		var amount, total string
+		var paidAt time.Time
+		var shippedAt *time.Time
+		read, err := pgx.ForEachRow(rows, []any{&amount, &total, &paidAt, &shippedAt}, func() error {
+			assert.Equal(t, amounts[amount], total, "%s of %q", name, amount)
+			assert.Equal(t, paid.Truncate(time.Microsecond), paidAt.UTC(), name)
+			assert.Nil(t, shippedAt, name)
+			return nil
+		})
+		require.NoError(t, err, name)
+		assert.EqualValues(t, len(events), read.RowsAffected(), name)
+	}
 }

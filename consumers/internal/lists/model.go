@@ -19,22 +19,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
-// migration creates the table. Model.Migrations adds the columns of the relations.
+// migration creates the table. Model.Migrations adds the columns of the relations, the times and the amounts.
 //
 //go:embed states.sql.tmpl
 var migration string
 
-// withoutStatistics keeps ANALYZE from copying the words of states into PostgreSQL's catalog, where they would
-// outlive an erasure. Filters and sorting use the statistics of the expression indexes, which are still collected.
+// withoutStatistics returns the statement that keeps ANALYZE from copying the values of a column into PostgreSQL's
+// catalog, where they would outlive an erasure.
 //
 // It must not be applied to an existing table, because ANALYZE would then never replace the old statistics.
-const withoutStatistics = `
-ALTER TABLE states ALTER words SET STATISTICS 0;
-`
+func withoutStatistics(column string) string {
+	return "\nALTER TABLE states ALTER " + column + " SET STATISTICS 0;\n"
+}
 
 // Model is the read model of a list.
 type Model struct{ List *listing.List }
@@ -67,9 +68,21 @@ func (m Model) Migrations() fs.FS {
 		names += listing.RelationColumn(relation) + ", "
 	}
 
-	text := strings.NewReplacer("{relation definitions}", definitions, "{relation columns}", names).Replace(migration)
+	for _, field := range m.List.Stored {
+		column, sqlType := field.SQL()
+		definitions += column + " " + sqlType + ", "
+		names += column + ", "
+	}
+
+	text := strings.NewReplacer("{column definitions}", definitions, "{columns}", names).Replace(migration)
 	if m.List.Type.Personal {
-		text += withoutStatistics
+		text += withoutStatistics("words")
+	}
+
+	for _, field := range m.List.Stored {
+		if m.List.IsPersonal(field) {
+			text += withoutStatistics(field.QuotedColumn())
+		}
 	}
 
 	return fstest.MapFS{"00001_states.sql": {Data: []byte(text)}}
@@ -367,12 +380,14 @@ func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
 	words := make([]string, count)
 	tenants := make([]string, count)
 	times := make([]*string, count)
+	views := make([]proto.Message, count)
 	for i, changedRow := range changed {
 		encoded, err := m.encode(changedRow)
 		if err != nil {
 			return changedRow.rejectEncoding(err)
 		}
 
+		views[i] = encoded.view
 		snapshots[i] = encoded.snapshot
 		states[i] = nullableText(encoded.viewJSON)
 		words[i] = m.List.Vector(changedRow.id, encoded.view)
@@ -394,8 +409,33 @@ func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
 		args = append(args, users)
 	}
 
+	for _, field := range m.List.Stored {
+		args = append(args, storedValues(field, views))
+	}
+
 	statements.Queue(m.upsertSQL(), args...)
 	return nil
+}
+
+// storedValues returns the values of a time or an amount in some views, as an argument of upsertSQL.
+func storedValues(field listing.Field, views []proto.Message) any {
+	if field.Kind == listing.Money {
+		amounts := make([]string, len(views))
+		for i, view := range views {
+			amounts[i] = string(field.StoredValue(view).(pg.Numeric))
+		}
+
+		return amounts
+	}
+
+	times := make([]*time.Time, len(views))
+	for i, view := range views {
+		if value, isSet := field.StoredValue(view).(time.Time); isSet {
+			times[i] = &value
+		}
+	}
+
+	return times
 }
 
 func nullableText(text []byte) *string {
@@ -407,7 +447,7 @@ func nullableText(text []byte) *string {
 }
 
 // upsertSQL returns the statement that writes rows. Its arguments are arrays with an element for each row: one array
-// for each standard column, followed by one for each relation (see usersOf).
+// for each standard column, followed by one for each relation (see usersOf), and one for each time and amount.
 func (m Model) upsertSQL() string {
 	const standardArguments = 9
 	var columns, values, arguments, updates string
@@ -421,6 +461,19 @@ func (m Model) upsertSQL() string {
 		} else {
 			values += ", " + column
 		}
+	}
+
+	for i, field := range m.List.Stored {
+		column, sqlType := field.SQL()
+		array := "timestamptz[]"
+		if field.Kind == listing.Money {
+			array = "text[]"
+		}
+
+		columns += ", " + column
+		arguments += fmt.Sprintf(", $%d::%s", standardArguments+len(m.List.Type.Relations)+i+1, array)
+		updates += ", " + column + " = excluded." + column
+		values += ", " + column + "::" + sqlType
 	}
 
 	return `INSERT INTO states (id, version, state, created_at, updated_at, snapshot, words, bytes, tenant,

@@ -195,7 +195,7 @@ func TestVersionsRaiseTheSchemaVersion(t *testing.T) {
 		return lists.Model{List: list}.SchemaVersion()
 	}
 
-	assert.Equal(t, 15_001, schemaVersion(3, 1), "another number would rebuild all deployed lists")
+	assert.Equal(t, 16_001, schemaVersion(3, 1), "another number would rebuild all deployed lists")
 	assert.Greater(t, schemaVersion(3, 2), schemaVersion(3, 1))
 	assert.Greater(t, schemaVersion(4, 1), schemaVersion(3, 999), "the aggregate's version takes precedence")
 }

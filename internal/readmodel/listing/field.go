@@ -2,6 +2,7 @@ package listing
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -83,10 +84,6 @@ func Prefix(text string) string { return "left(" + text + ", " + strconv.Itoa(Pr
 // text returns the SQL expression that reads the field as text from the column state. It is NULL if the field is unset.
 func (f Field) text() string {
 	parts := strings.Split(f.Name, ".")
-	if f.Kind == Money {
-		parts = append(parts, "amount")
-	}
-
 	last := len(parts) - 1
 	expression := "state"
 	for _, part := range parts[:last] {
@@ -96,8 +93,11 @@ func (f Field) text() string {
 	return expression + "->>'" + parts[last] + "'"
 }
 
-// SQL returns the expression that reads the field's value from the column state, exactly as the field's index defines
-// it. cast is the SQL type to which the text form of a value must be cast for a comparison.
+// QuotedColumn returns Column as an SQL identifier, because the name may be a keyword, such as "end".
+func (f Field) QuotedColumn() string { return `"` + f.Column + `"` }
+
+// SQL returns the expression that reads the field's value, exactly as the field's index defines it. cast is the SQL
+// type to which the text form of a value must be cast for a comparison.
 //
 // Unset fields are missing in the JSON, and count as the type's zero value. An unset time is NULL.
 func (f Field) SQL() (expression, cast string) {
@@ -118,31 +118,14 @@ func (f Field) SQL() (expression, cast string) {
 	case Integer:
 		return "coalesce((" + f.text() + ")::numeric, 0)", "numeric"
 	case Money:
-		return amountSQL(f.text()), "numeric"
+		return f.QuotedColumn(), "numeric"
 	case Float: // JSON contains NaN and the infinities as texts, which the cast accepts
 		return "coalesce((" + f.text() + ")::double precision, 0)", "double precision"
 	case Time:
-		return timeSQL(f.text()), "timestamptz"
+		return f.QuotedColumn(), "timestamptz"
 	}
 
 	return Prefix(f.UntruncatedSQL()), "text"
-}
-
-// timeSQL converts a time in UTC from RFC 3339, and truncates it to microseconds. An index cannot use a cast, because
-// the result of a cast can depend on the settings of the session.
-func timeSQL(text string) string {
-	return fmt.Sprintf(`timezone(interval '0', make_timestamp(substr(%[1]s, 1, 4)::int, substr(%[1]s, 6, 2)::int, `+
-		`substr(%[1]s, 9, 2)::int, substr(%[1]s, 12, 2)::int, substr(%[1]s, 15, 2)::int, `+
-		`rtrim(substr(%[1]s, 18, 9), 'Z')::float8))`, text)
-}
-
-// amountSQL converts the text of an amount to a number. An aggregate may record any text, so only texts that look like
-// numbers are cast. The patterns use {0,1} instead of ?, because ? is the placeholder for arguments.
-//
-// A short text cannot have too many digits. Its pattern does not count them, which is several times faster.
-func amountSQL(text string) string {
-	return fmt.Sprintf(`CASE WHEN %[1]s ~ CASE WHEN octet_length(%[1]s) <= 20 THEN '^-{0,1}[0-9]+([.][0-9]+){0,1}$' `+
-		`ELSE '^-{0,1}[0-9]{1,60}([.][0-9]{1,20}){0,1}$' END THEN (%[1]s)::numeric ELSE 0 END`, text)
 }
 
 // Elements returns the SQL expression for the values of a Repeated field as a JSON array, exactly as the field's index
@@ -198,6 +181,11 @@ func (f Field) columns() []column {
 	}
 
 	return []column{{f.Column, value}}
+}
+
+// hasColumn reports whether one of the field's columns has a name.
+func (f Field) hasColumn(name string) bool {
+	return slices.ContainsFunc(f.columns(), func(c column) bool { return c.name == name })
 }
 
 // Unspecified is the word (the name in JSON) of an enum's zero value, if that value only means "not set".

@@ -31,6 +31,8 @@ type List struct {
 	SearchFields []SearchField
 	// Deadlines are the fields of Options.Deadlines, in the same order. They belong to the state, not to its view.
 	Deadlines []Field
+	// Stored are the times and amounts of the view, which have columns in the table, even if they are not in Fields.
+	Stored []Field
 	// Public is copied from Options.
 	Public bool
 	// columns are those of Fields.
@@ -81,6 +83,7 @@ func New(typ *aggregates.Type, options Options) (*List, error) {
 			event.ErrConfig, typ.Plural, list.Version, maxVersion)
 	}
 
+	list.addStored()
 	if err := list.addFields(options.List); err != nil {
 		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}
@@ -102,11 +105,6 @@ func New(typ *aggregates.Type, options Options) (*List, error) {
 
 // addFields adds the fields of Options.List, and gives each field a unique column name.
 func (l *List) addFields(names []string) error {
-	reserved := slices.Clone(standardColumns)
-	for _, relation := range l.Type.Relations {
-		reserved = append(reserved, relation.Name)
-	}
-
 	paramOwners := map[string]string{} // for each parameter, a description of what already uses its name
 	for _, name := range reservedParams {
 		paramOwners[name] = "every list"
@@ -130,11 +128,9 @@ func (l *List) addFields(names []string) error {
 			paramOwners[param.Name] = "the field " + field.Name
 		}
 
-		isReserved := func(c column) bool { return slices.Contains(reserved, c.name) }
-		for slices.ContainsFunc(field.columns(), isReserved) {
-			field.Column = "state_" + field.Column
+		if err := l.checkStored(field); err != nil {
+			return err
 		}
-
 		if err := l.addColumns(field); err != nil {
 			return err
 		}
@@ -153,12 +149,16 @@ func (l *List) addColumns(field Field) error {
 		if i < 0 {
 			l.columns = append(l.columns, added)
 		} else if l.columns[i] != added {
-			return fmt.Errorf("the field %q needs the SQL column %s, which another field has; rename one of them",
-				field.Name, added.name)
+			return columnTakenError(field, added.name)
 		}
 	}
 
 	return nil
+}
+
+func columnTakenError(field Field, name string) error {
+	return fmt.Errorf("the field %q needs the SQL column %s, which another field has; rename one of them",
+		field.Name, name)
 }
 
 // addSearchFields adds the fields of Options.Search.
@@ -231,7 +231,9 @@ func (l *List) Field(name string) (Field, error) {
 func (l *List) Columns() []string {
 	columns := []string{fmt.Sprintf("%d::bigint AS schema_version", l.SchemaVersion())}
 	for _, c := range l.columns {
-		columns = append(columns, c.expression+" AS "+c.name)
+		if !slices.ContainsFunc(l.Stored, func(stored Field) bool { return stored.Column == c.name }) {
+			columns = append(columns, c.expression+" AS "+c.name)
+		}
 	}
 
 	return columns
@@ -257,17 +259,38 @@ func (l *List) newField(name string) (Field, error) {
 			"the values of a repeated field must be strings, enums or integers", name)
 	}
 
+	return l.fieldAt(fieldPath), nil
+}
+
+// fieldAt returns the Field at a path. Its columns get the prefix "state_" if their names are reserved.
+func (l *List) fieldAt(fieldPath path) Field {
 	var columnParts []string
 	for _, step := range fieldPath {
 		columnParts = append(columnParts, strings.ToLower(string(step.Name())))
 	}
 
-	return Field{
+	kind, _ := kindOf(fieldPath.last())
+	field := Field{
 		Name:     fieldPath.name(),
 		Kind:     kind,
 		Schema:   fieldPath.last(),
 		Column:   strings.Join(columnParts, "_"),
-		Repeated: repeated,
+		Repeated: !fieldPath.isSingular(),
 		path:     fieldPath,
-	}, nil
+	}
+
+	reserved := slices.Clone(standardColumns)
+	for _, relation := range l.Type.Relations {
+		reserved = append(reserved, relation.Name)
+	}
+
+	if kind.isStored() {
+		reserved = append(reserved, tableColumns...)
+	}
+
+	for slices.ContainsFunc(reserved, field.hasColumn) {
+		field.Column = "state_" + field.Column
+	}
+
+	return field
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -85,4 +86,27 @@ func TestTheOrderOfFieldsRenamesNoColumn(t *testing.T) {
 	}
 	assert.ElementsMatch(t, columns("total"), columns("total.currency", "total"))
 	assert.ElementsMatch(t, columns("total"), columns("total", "total.currency"))
+}
+
+// Otherwise a new field of a list would need a rebuild.
+func TestStoredColumnsDoNotDependOnTheListedFields(t *testing.T) {
+	stored := func(fields ...string) (columns []string) {
+		list, err := New(orders(t), Options{List: fields})
+		require.NoError(t, err)
+		for _, field := range list.Stored {
+			columns = append(columns, field.Column)
+		}
+
+		return columns
+	}
+	assert.Subset(t, stored(), []string{"total", "placed_at", "paid_at"})
+	assert.NotContains(t, stored(), "lines_total", "a repeated field")
+	assert.Equal(t, stored(), stored("paid_at", "total", "customer"))
+}
+
+func TestRecursiveMessagesAreEnteredOnce(t *testing.T) {
+	value := (&structpb.Value{}).ProtoReflect().Descriptor()
+	inner := childrenOf(nil, value)
+	require.NotEmpty(t, inner)
+	assert.Empty(t, childrenOf(inner[0], value))
 }

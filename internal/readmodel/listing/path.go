@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
@@ -71,4 +72,22 @@ func (p path) name() string {
 // isSingular reports whether a message has at most one value at the path.
 func (p path) isSingular() bool {
 	return !slices.ContainsFunc(p, protoreflect.FieldDescriptor.IsList)
+}
+
+// messageIn returns the message at a singular path, or nil if it is unset. outer may be nil.
+func (p path) messageIn(outer proto.Message) proto.Message {
+	if outer == nil {
+		return nil
+	}
+
+	message := outer.ProtoReflect()
+	for _, step := range p {
+		if !message.Has(step) {
+			return nil
+		}
+
+		message = message.Get(step).Message()
+	}
+
+	return message.Interface()
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // layoutVersion is the version of the table layout in package states. Raise it when the tables change.
-const layoutVersion = 12
+const layoutVersion = 13
 
 // maxVersion is the highest List.Version.
 const maxVersion = 999
