@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"path/filepath"
 	"text/tabwriter"
 	"time"
 
@@ -42,7 +41,8 @@ type QueryResult struct {
 	Rate float64 `json:"rate"`
 	// Ratio is the median of the rates, each divided by the peer's rate in the same round. It is 0 without a peer.
 	Ratio float64 `json:"ratio,omitempty"`
-	// ProgramCPU and PostgresCPU are in µs for each response.
+	// ClientCPU, ProgramCPU and PostgresCPU are in µs for each response.
+	ClientCPU   float64 `json:"clientCpuUs"`
 	ProgramCPU  float64 `json:"programCpuUs"`
 	PostgresCPU float64 `json:"postgresCpuUs"`
 }
@@ -50,9 +50,10 @@ type QueryResult struct {
 // Table writes the report as a table.
 func (r *QueriesReport) Table(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(tw, "query\tserver\tper second\tprogram µs\tPostgreSQL µs\tto peer")
+	fmt.Fprintln(tw, "query\tserver\tper second\tclient µs\tprogram µs\tPostgreSQL µs\tto peer")
 	for _, q := range r.Results {
-		fmt.Fprintf(tw, "%s\t%s\t%.1f\t%.0f\t%.0f\t", q.Query, q.Server, q.Rate, q.ProgramCPU, q.PostgresCPU)
+		fmt.Fprintf(tw, "%s\t%s\t%.1f\t%.0f\t%.0f\t%.0f\t",
+			q.Query, q.Server, q.Rate, q.ClientCPU, q.ProgramCPU, q.PostgresCPU)
 		if q.Ratio > 0 {
 			fmt.Fprintf(tw, "%.2f", q.Ratio)
 		}
@@ -134,13 +135,8 @@ func (c *benchQueriesCmd) measure(ctx context.Context, s *sandbox) (results []Qu
 	}
 	defer b.stopProcesses()
 
-	provider, err := startIdentityProvider(filepath.Join(s.env.dir, "keys"))
+	issuer, err := prepareGateway(ctx, s)
 	if err != nil {
-		return nil, err
-	}
-	defer provider.Close()
-
-	if err := provider.configureGateway(s.env.dir); err != nil {
 		return nil, err
 	}
 
@@ -150,7 +146,15 @@ func (c *benchQueriesCmd) measure(ctx context.Context, s *sandbox) (results []Qu
 		}
 	}
 
-	load := queryLoad{backlog: b, provider: provider, rounds: c.Rounds, turn: c.Turn}
+	if err := startSessions(ctx, s, c.Clients); err != nil {
+		return nil, err
+	}
+
+	load := queryLoad{backlog: b, issuer: issuer, rounds: c.Rounds, turn: c.Turn}
+	if err := load.checkAccess(ctx, c.Clients); err != nil { // The clients are the clerks before this one.
+		return nil, err
+	}
+
 	for _, q := range c.queries() {
 		measured, err := load.compare(ctx, q)
 		if err != nil {

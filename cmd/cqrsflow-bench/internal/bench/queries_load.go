@@ -4,21 +4,25 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // queryLoad sends queries to the running processes of a backlog.
 type queryLoad struct {
 	*backlog
-	provider *identityProvider
-	rounds   int
-	turn     time.Duration
+	issuer *token.Issuer
+	rounds int
+	turn   time.Duration
 }
 
 // compare measures a query on its servers in turns, after one round for warming up.
@@ -52,9 +56,10 @@ func (l queryLoad) compare(ctx context.Context, q benchQuery) (results []QueryRe
 }
 
 func medianOfTurns(turns, ofPeer []QueryResult) QueryResult {
-	var rates, ratios, program, postgres []float64
+	var rates, ratios, clients, program, postgres []float64
 	for round, turn := range turns {
 		rates = append(rates, turn.Rate)
+		clients = append(clients, turn.ClientCPU)
 		program = append(program, turn.ProgramCPU)
 		postgres = append(postgres, turn.PostgresCPU)
 		if ofPeer != nil {
@@ -64,7 +69,7 @@ func medianOfTurns(turns, ofPeer []QueryResult) QueryResult {
 
 	return QueryResult{
 		Query: turns[0].Query, Server: turns[0].Server, Rate: median(rates), Ratio: median(ratios),
-		ProgramCPU: median(program), PostgresCPU: median(postgres),
+		ClientCPU: median(clients), ProgramCPU: median(program), PostgresCPU: median(postgres),
 	}
 }
 
@@ -79,7 +84,7 @@ func (l queryLoad) checkAgreement(ctx context.Context, q benchQuery) error {
 	path := q.path()
 	responses := make([]response, len(q.servers))
 	for i, server := range q.servers {
-		header, err := l.headerFor(server, 0)
+		header, err := authorize(l.issuer, 0, clerkRole)
 		if err != nil {
 			return err
 		}
@@ -106,9 +111,10 @@ func (l queryLoad) checkAgreement(ctx context.Context, q benchQuery) error {
 func (l queryLoad) measureTurn(ctx context.Context, q benchQuery, server string) (QueryResult, error) {
 	var responses atomic.Int64
 	before := readUsage(l.processes)
+	clientBefore := processCPU()
 	began := time.Now()
 	err := Each(ctx, q.clients, func(ctx context.Context, caller int) error {
-		header, err := l.headerFor(server, caller)
+		header, err := authorize(l.issuer, caller, clerkRole)
 		for isFirst := true; err == nil && (isFirst || time.Since(began) < l.turn); isFirst = false {
 			err = download(ctx, l.processes[server].url+q.path(), header, io.Discard)
 			responses.Add(1)
@@ -121,29 +127,76 @@ func (l queryLoad) measureTurn(ctx context.Context, q benchQuery, server string)
 	}
 
 	perSecond := float64(responses.Load()) / time.Since(began).Seconds()
+	clientCPU := perRecord(processCPU()-clientBefore, int(responses.Load()))
 	cpu := readUsage(l.processes).perCommand(before, int(responses.Load()))
 	return QueryResult{
-		Query: q.name, Server: server, Rate: perSecond, ProgramCPU: cpu[server], PostgresCPU: cpu["postgres"],
+		Query: q.name, Server: server, Rate: perSecond,
+		ClientCPU: clientCPU, ProgramCPU: cpu[server], PostgresCPU: cpu["postgres"],
 	}, nil
 }
 
-func (l queryLoad) headerFor(server string, caller int) (http.Header, error) {
-	if server == gatewayRole {
-		return l.provider.logIn(caller)
-	}
-
-	return http.Header{}, nil
-}
-
-// download copies the body of a response to w. A status other than 200 is an error.
-func download(ctx context.Context, url string, header http.Header, w io.Writer) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+// checkAccess returns an error unless the peer and the gateway both do the work that is compared: they must reject a
+// forged token, a token without the role, and the first request after a revocation. It revokes the clerk's session.
+func (l queryLoad) checkAccess(ctx context.Context, clerk int) error {
+	valid, err := authorize(l.issuer, clerk, clerkRole)
 	if err != nil {
 		return err
 	}
 
+	withoutRole, err := authorize(l.issuer, clerk)
+	if err != nil {
+		return err
+	}
+
+	// The forged token has the claims of one token and the signature of the other.
+	claims, signature := valid.Get("Authorization"), withoutRole.Get("Authorization")
+	forged := claims[:strings.LastIndex(claims, ".")] + signature[strings.LastIndex(signature, "."):]
+	err = errors.Join(
+		l.expectStatus(ctx, "a valid token", valid, http.StatusOK),
+		l.expectStatus(ctx, "a forged token", http.Header{"Authorization": {forged}}, http.StatusUnauthorized),
+		l.expectStatus(ctx, "a token without the role", withoutRole, http.StatusForbidden))
+	if err != nil {
+		return err
+	}
+
+	if err := revokeSession(ctx, l.sandbox, clerk); err != nil {
+		return err
+	}
+
+	return l.expectStatus(ctx, "a revoked session", valid, http.StatusUnauthorized)
+}
+
+// expectStatus returns an error unless the peer and the gateway respond to a request for a row with the status.
+func (l queryLoad) expectStatus(ctx context.Context, credentials string, header http.Header, status int) error {
+	for _, server := range []string{peerRun, gatewayRole} {
+		response, err := get(ctx, l.processes[server].url+"/v1/orders/order-1", header)
+		if err != nil {
+			return err
+		}
+
+		_ = response.Body.Close()
+		if response.StatusCode != status {
+			return fmt.Errorf("%s responds to %s with %d instead of %d",
+				server, credentials, response.StatusCode, status)
+		}
+	}
+
+	return nil
+}
+
+func get(ctx context.Context, url string, header http.Header) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+
 	r.Header = header
-	response, err := client.Do(r)
+	return client.Do(r)
+}
+
+// download copies the body of a response to w. A status other than 200 is an error.
+func download(ctx context.Context, url string, header http.Header, w io.Writer) error {
+	response, err := get(ctx, url, header)
 	if err != nil {
 		return err
 	}

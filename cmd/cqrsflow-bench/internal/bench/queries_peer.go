@@ -16,7 +16,8 @@ import (
 )
 
 // queryPeer is the handler that a team would write with pgx. It reads the table of the list with the same indexes and
-// the same pool. It takes no snapshot, counts only if its page is full, and does not look for dead letters.
+// the same pool, after requireClerk has checked the caller. It takes no snapshot, counts only if its page is full, and
+// does not look for dead letters.
 type queryPeer struct {
 	http.Handler
 	pool *pgxpool.Pool
@@ -44,10 +45,20 @@ func scanPeerOrder(row pgx.CollectableRow) (o peerOrder, err error) {
 }
 
 func newQueryPeer(ctx context.Context, cfg cqrsflow.Config) (*queryPeer, error) {
+	keys, err := openTokenKeys(cfg.DataDir)
+	if err != nil {
+		return nil, err
+	}
+
+	key, err := keys.Key(ctx, tokenKeyID)
+	if err != nil {
+		return nil, err
+	}
+
 	table := pgx.Identifier{pg.Names{Prefix: cfg.Prefix}.Version("orders", 1), "states"}
 	pool, err := pgxpool.NewWithConfig(ctx, cfg.Postgres)
 	p := &queryPeer{pool: pool, from: " FROM " + table.Sanitize()}
-	p.Handler = p.routes()
+	p.Handler = requireClerk(key, pool, p.routes())
 	return p, err
 }
 

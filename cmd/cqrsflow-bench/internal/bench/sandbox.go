@@ -25,6 +25,8 @@ type sandbox struct {
 	servers
 	env *environment
 	db  *Database
+	// topology contains the settings with which topics are created.
+	topology cqrsflow.Config
 	// fail ends the measurement.
 	fail context.CancelCauseFunc
 }
@@ -61,7 +63,7 @@ func (s servers) inSandbox(ctx context.Context, measure func(context.Context, *s
 		return err
 	}
 
-	err = measure(ctx, &sandbox{servers: s, env: env, db: db, fail: fail})
+	err = measure(ctx, &sandbox{servers: s, env: env, db: db, topology: cfg, fail: fail})
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
