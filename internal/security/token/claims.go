@@ -47,6 +47,14 @@ type Claims struct {
 	IssuedAt, Expires time.Time
 }
 
+// clone returns a copy that shares no slices with c.
+func (c *Claims) clone() Claims {
+	cloned := *c
+	cloned.Roles = slices.Clone(c.Roles)
+	cloned.Methods = slices.Clone(c.Methods)
+	return cloned
+}
+
 // check validates the subject, the session and the roles. Its error wraps event.ErrInvalid.
 func (c *Claims) check() error {
 	switch {

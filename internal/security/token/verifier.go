@@ -3,6 +3,7 @@ package token
 import (
 	"context"
 	"crypto"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -60,8 +61,9 @@ type VerifierConfig struct {
 
 // Verifier checks access tokens. It is safe for concurrent use.
 type Verifier struct {
-	issuers map[string]trustedIssuer
-	now     func() time.Time
+	issuers  map[string]trustedIssuer
+	now      func() time.Time
+	verified verifiedTokens
 }
 
 // trustedIssuer is an issuer whose tokens are accepted.
@@ -101,30 +103,65 @@ func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 // Verify returns the claims of a token. The error wraps ErrRejected if the token is invalid, and event.ErrUnavailable
 // if the keys are not available. In both cases, access must be denied. Verify does not check whether the session still
 // exists.
+//
+// The signature of a token is checked only once, but its expiry and its key are checked at each call.
 func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error) {
-	head, rawClaims, err := decodeUnverified(token.Reveal())
+	hash := sha256.Sum256([]byte(token.Reveal()))
+	if known := v.verified.get(hash); known != nil && known.isValidAt(v.now()) {
+		key, err := v.findKey(ctx, known.claims.Issuer, known.keyID)
+		if err != nil {
+			return Claims{}, err
+		}
+		if known.isSignedBy(key) {
+			return known.claims.clone(), nil
+		}
+	}
+
+	verified, err := v.parse(ctx, token.Reveal())
 	if err != nil {
 		return Claims{}, err
+	}
+
+	v.verified.put(hash, verified)
+	return verified.claims.clone(), nil
+}
+
+// findKey returns the current key of a configured issuer. It fails like Verify.
+func (v *Verifier) findKey(ctx context.Context, issuer, id string) (crypto.PublicKey, error) {
+	key, err := v.issuers[issuer].keys.Key(ctx, id)
+	switch {
+	case errors.Is(err, event.ErrNotFound):
+		return nil, reject("%s has no key %q", issuer, truncate(id))
+	case err != nil:
+		return nil, fmt.Errorf("key of an access token: %w", err)
+	}
+
+	return key, nil
+}
+
+// parse checks the format, the signature and the claims of a token. It fails like Verify.
+func (v *Verifier) parse(ctx context.Context, token string) (*verifiedToken, error) {
+	head, rawClaims, err := decodeUnverified(token)
+	if err != nil {
+		return nil, err
 	}
 
 	issuerName, _ := rawClaims["iss"].(string) // not verified yet: it only selects the keys
 	issuer, ok := v.issuers[issuerName]
 	if !ok {
-		return Claims{}, reject("its issuer is %q, which is not configured", truncate(issuerName))
+		return nil, reject("its issuer is %q, which is not configured", truncate(issuerName))
 	}
 
-	key, err := issuer.keys.Key(ctx, head.KeyID)
-	switch {
-	case errors.Is(err, event.ErrNotFound):
-		return Claims{}, reject("%s has no key %q", issuerName, truncate(head.KeyID))
-	case err != nil:
-		return Claims{}, fmt.Errorf("key of an access token: %w", err)
-	case !slices.Contains(algorithms(key), head.Algorithm):
-		return Claims{}, reject("it is signed with %.20q, which does not fit its key", head.Algorithm)
+	key, err := v.findKey(ctx, issuerName, head.KeyID)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(algorithms(key), head.Algorithm) {
+		return nil, reject("it is signed with %.20q, which does not fit its key", head.Algorithm)
 	}
 
 	alg, _ := jwa.LookupSignatureAlgorithm(head.Algorithm)
-	parsed, err := jwt.Parse([]byte(token.Reveal()),
+	parsed, err := jwt.Parse([]byte(token),
 		jwt.WithKey(alg, key),
 		jwt.WithVerify(true),
 		jwt.WithValidate(true),
@@ -138,9 +175,9 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	)
 	switch {
 	case errors.Is(err, jwt.InvalidAudienceError()):
-		return Claims{}, reject("its audience is %.200q, not %q", rawClaims["aud"], issuer.audience)
+		return nil, reject("its audience is %.200q, not %q", rawClaims["aud"], issuer.audience)
 	case err != nil:
-		return Claims{}, fmt.Errorf("%w: %w", ErrRejected, err)
+		return nil, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 
 	var claims Claims
@@ -150,7 +187,7 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	claims.IssuedAt, _ = parsed.IssuedAt()
 	claims.Expires, _ = parsed.Expiration()
 	if strings.TrimSpace(claims.Subject) == "" { // all such tokens of a provider would be the same user
-		return Claims{}, reject("its subject is empty")
+		return nil, reject("its subject is empty")
 	}
 
 	if issuer.provider != nil {
@@ -160,10 +197,10 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	}
 
 	if err != nil {
-		return Claims{}, err
+		return nil, err
 	}
 
-	return claims, nil
+	return &verifiedToken{claims: claims, keyID: head.KeyID, key: key, verifiedAt: v.now().Round(0)}, nil
 }
 
 // complete adds and validates the claims that only the application's own tokens contain: session, roles and methods.
