@@ -61,7 +61,7 @@ func (s *Store) EndOtherSessions(ctx context.Context, userID, keptSessionID stri
 	return classifyError(err)
 }
 
-// callerTimeout limits the query of Caller, which every authenticated request waits for.
+// callerTimeout limits the queries of Caller and Roles, which every authenticated request waits for.
 const callerTimeout = 5 * time.Second
 
 // Caller returns the current states of a session and its user, with one query. If the session or the user is no longer
@@ -95,24 +95,28 @@ func (s *Store) Caller(
 		return userState, sessionState, classifyError(err)
 	}
 
-	// If there was no row, both states are empty, and the check rejects the session as not found.
-	err = checkSessionValid(userState, sessionID, sessionState, s.decisionTime(now, time.Time{}))
-	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
-		return nil, nil, fmt.Errorf("%w: user %s, session %s: %s", event.ErrNotFound, userID, sessionID, rejection.Code)
+	if err := s.checkCaller(userID, userState, sessionID, sessionState, now); err != nil {
+		return nil, nil, err
 	}
 
-	return userState, sessionState, classifyError(err)
+	return userState, sessionState, nil
 }
 
-// Roles returns the current roles of a session's user. If the session or the user is no longer valid, the error wraps
-// event.ErrNotFound.
-func (s *Store) Roles(ctx context.Context, userID, sessionID string) ([]string, error) {
-	userState, _, err := s.Caller(ctx, userID, sessionID)
-	return userState.GetRoles(), err
+// checkCaller returns an error that wraps event.ErrNotFound if a session or its user is no longer valid, or if their
+// states are empty because there was no row.
+func (s *Store) checkCaller(
+	userID string, userState *userv1.UserState, sessionID string, sessionState *sessionv1.SessionState, now time.Time,
+) error {
+	err := checkSessionValid(userState, sessionID, sessionState, s.decisionTime(now, time.Time{}))
+	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
+		return fmt.Errorf("%w: user %s, session %s: %s", event.ErrNotFound, userID, sessionID, rejection.Code)
+	}
+
+	return classifyError(err)
 }
 
 // checkSessionValid rejects a session that has ended, either individually or together with all sessions of its user. It
-// also rejects a session whose user is locked.
+// also rejects a session whose user is locked. Every field that it reads must be in accessRow.
 func checkSessionValid(
 	userState *userv1.UserState,
 	sessionID string,

@@ -44,6 +44,8 @@ type Store struct {
 	Unknown Table[*userv1.UserState]
 
 	pool pg.DB
+	// selectAccess is selectAccessSQL with the name of the schema.
+	selectAccess string
 	// clock replaces the database's clock in tests. It is nil otherwise.
 	clock func() time.Time
 }
@@ -79,6 +81,7 @@ func PoolConfig(db pg.Database) (*pgxpool.Config, error) {
 // except in tests, where it replaces the database's clock.
 func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 	s := &Store{pool: pg.DB{Pool: pool, Names: pg.Names{Prefix: prefix}}, clock: clock}
+	s.selectAccess = s.pool.SQL(selectAccessSQL)
 	s.Users = Table[*userv1.UserState]{s, "users", user.Aggregate}
 	s.Unknown = Table[*userv1.UserState]{s, "unknown", user.Aggregate}
 	s.Sessions = Table[*sessionv1.SessionState]{s, "sessions", session.Aggregate}

@@ -118,7 +118,8 @@ func (d decision) revokeForReuse(origin *typev1.Origin) (decider.Events, error) 
 	})
 }
 
-// checkActive returns a rejection if the session does not exist or has ended.
+// checkActive returns a rejection if the session does not exist or has ended. Requests are checked with a partial
+// state, so a field that is read here must also be in accountdb's accessRow.
 func (d decision) checkActive() error {
 	switch {
 	case d.state.GetStatus() == absent:

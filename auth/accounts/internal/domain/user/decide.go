@@ -89,7 +89,8 @@ func (d decision) checkExists() error {
 	return nil
 }
 
-// checkActive returns a rejection if the user is locked or does not exist.
+// checkActive returns a rejection if the user is locked or does not exist. Requests are checked with a partial state,
+// so a field that is read here must also be in accountdb's accessRow.
 func (d decision) checkActive() error {
 	if d.state.GetStatus() == locked {
 		return event.Reject(CodeLocked, "user %s is locked", d.id)
