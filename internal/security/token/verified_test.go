@@ -51,13 +51,13 @@ func TestAnAcceptedTokenIsCheckedAgain(t *testing.T) {
 		change func(*acceptedToken)
 		want   error
 	}{
-		"nothing changes":          {func(*acceptedToken) {}, nil},
-		"within the leeway":        {func(a *acceptedToken) { a.clock.forward(Lifetime + leeway/2) }, nil},
-		"it expires":               {func(a *acceptedToken) { a.clock.forward(Lifetime + 2*leeway) }, ErrRejected},
-		"the clock is set back":    {func(a *acceptedToken) { a.clock.forward(-2 * leeway) }, ErrRejected},
-		"its key is removed":       {func(a *acceptedToken) { a.keys.err = event.ErrNotFound }, ErrRejected},
-		"its key is replaced":      {func(a *acceptedToken) { a.keys.key = otherKey }, ErrRejected},
-		"the keys are unavailable": {func(a *acceptedToken) { a.keys.err = event.ErrUnavailable }, event.ErrUnavailable},
+		"nothing changes":       {func(*acceptedToken) {}, nil},
+		"within the leeway":     {func(a *acceptedToken) { a.clock.forward(Lifetime + leeway/2) }, nil},
+		"it expires":            {func(a *acceptedToken) { a.clock.forward(Lifetime + 2*leeway) }, ErrRejected},
+		"the clock is set back": {func(a *acceptedToken) { a.clock.forward(-2 * leeway) }, ErrRejected},
+		"its key is removed":    {func(a *acceptedToken) { a.keys.err = event.ErrNotFound }, ErrRejected},
+		"its key is replaced":   {func(a *acceptedToken) { a.keys.key = otherKey }, ErrRejected},
+		"no keys are available": {func(a *acceptedToken) { a.keys.err = event.ErrUnavailable }, event.ErrUnavailable},
 		"another signature": {func(a *acceptedToken) {
 			token := a.token.Reveal()
 			a.token = secret.Of(token[:signatureAt(token)] + otherToken[signatureAt(otherToken):])
