@@ -14,7 +14,7 @@ func TestRevocationReachesOtherProcesses(t *testing.T) {
 	keys := harness.NewIdentity(t)
 	system := harness.OnContainers(t, keys.Settings...)
 	gateway := system.Serve(t, "gateway,api,project")
-	identity := system.Serve(t, "identity")
+	identity := system.Serve(t, "identity,command")
 	gateway.AwaitReady(t)
 	identity.AwaitReady(t)
 	system.Settings = append(system.Settings, "CQRSFLOW_OPS_URL="+identity.Ops)
