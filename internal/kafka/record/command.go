@@ -232,6 +232,11 @@ func ParseCommand(
 			if unsafeString(hdr.Value) != "1.0" {
 				malformed(hSpecVersion, hdr.Value, "1.0")
 			}
+		case "ce-id", "ce-type", "ce-time", "ce-expectedversion":
+			// These are the names in HTTP. Ignoring one would silently change the meaning of the command.
+			if name := strings.Replace(hdr.Key, "-", "_", 1); header(rec, name) == nil {
+				malformed(hdr.Key, hdr.Value, "named "+name+" in Kafka")
+			}
 		}
 	}
 

@@ -70,8 +70,9 @@ func (h *commandHandler) adviseOnInvalid(
 	case wire.CodeMalformed:
 		advice = record.EncodingAdvice(contentType, rec.Value)
 	case wire.CodeCommandIDReused:
+		advice = "that command was accepted, so give a different command a new ce_id"
 		if !cmd.Time.IsZero() {
-			advice = "that command was accepted; to repeat it, keep its header ce_time, which CloudEvents SDKs " +
+			advice += "; to repeat that command, keep its value and its header ce_time, which CloudEvents SDKs " +
 				"otherwise set to the current time"
 		}
 	}

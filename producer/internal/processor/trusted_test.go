@@ -226,7 +226,8 @@ func TestAnInvalidRecordSaysWhatToCorrect(t *testing.T) {
 		"send it in binary mode":    withValue([]byte(`{"specversion":"1.0"}`), "ce_type="),
 		"Confluent's wire format":   withValue([]byte("\x00\x00\x00\x00\x07{}")),
 		"must be a JSON object":     withValue([]byte("\x08\x01")),
-		"keep its header ce_time":   deposit("alice", "ce_id=c-1", "ce_time=2026-01-01T00:00:01Z"),
+		"must be named ce_time":     deposit("alice", "ce-time=2026-01-01T00:00:01Z"),
+		"and its header ce_time":    deposit("alice", "ce_id=c-1", "ce_time=2026-01-01T00:00:01Z"),
 	} {
 		t.Run(want, func(t *testing.T) {
 			outcome := send(t, rec)
