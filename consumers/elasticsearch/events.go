@@ -47,9 +47,9 @@ type Handler struct {
 //
 // All personal fields of the body are empty, so the index contains nothing that an erasure would have to remove.
 //
-// If the function panics, or Elasticsearch rejects one of the documents, the event becomes a dead letter, and the later
-// events of its stream wait until an operator has retried or dropped it. Other streams continue. Documents that
-// Elasticsearch has already accepted stay in the index, even if their event is dropped.
+// If the function panics, or Elasticsearch rejects one of the documents, the event becomes a dead letter, and none of
+// its documents stays in the index. The later events of its stream wait until an operator has retried or dropped it.
+// Other streams continue.
 func On[E proto.Message, D any](documents func(e *event.Recorded, body E) []D) Handler {
 	handler := Handler{event: codec.NameOf[E]()}
 	if documents == nil { // The start of the application reports this.

@@ -71,10 +71,17 @@ func TestIndexOfEvents(t *testing.T) {
 	})
 
 	t.Run("a failing event is a dead letter, and other streams continue", func(t *testing.T) {
+		s.Must(t, "consumer", "pause", "ledger") // Both events of the first stream are then in one batch.
 		s.book(t, "rejected", "bea", 1001)
 		s.book(t, "rejected", "bea", 1)
+		s.Must(t, "consumer", "resume", "ledger")
+		found(t, s.book(t, "rejected", "bea", 3))
 		s.book(t, "panics", "bea", 1002)
-		assert.Contains(t, found(t, s.book(t, "fine", "bea", 1)), "acme/booking/fine@1.0")
+
+		ids := found(t, s.book(t, "fine", "bea", 1))
+		assert.Contains(t, ids, "acme/booking/fine@1.0")
+		assert.NotContains(t, ids, "acme/booking/rejected@1.0", "the accepted document of the rejected event")
+		assert.NotContains(t, ids, "acme/booking/rejected@2.0", "the document of the blocked event")
 
 		reasons := map[event.StreamKey]string{}
 		for _, job := range s.Jobs().Await(t, 2, "--state", "dead") {
@@ -82,7 +89,7 @@ func TestIndexOfEvents(t *testing.T) {
 		}
 		assert.Contains(t, reasons["acme/rejected"], "failed to parse field [price]")
 		assert.Contains(t, reasons["acme/panics"], "the documents cannot be built")
-		s.Jobs().Await(t, 1, "--state", "blocked")
+		s.Jobs().Await(t, 2, "--state", "blocked")
 	})
 
 	t.Run("a deletion does not wait behind a dead letter", func(t *testing.T) {

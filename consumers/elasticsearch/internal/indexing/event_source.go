@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // The external versions in an index of events. A document never changes, so it needs only one version. The tombstone of
@@ -54,7 +55,7 @@ func eventID(e *event.Recorded) string {
 }
 
 // eventSource is the source of an index of events. It builds the documents from the batch alone.
-type eventSource struct{ index Index }
+type eventSource struct{ sink }
 
 // markRetries implements source. It marks nothing, because the documents of an event never change.
 func (eventSource) markRetries(context.Context, []readmodel.DeadLetter) error { return nil }
@@ -65,6 +66,7 @@ func (s eventSource) write(ctx context.Context, current status, batch *readmodel
 	w.upload = upload{index: s.index, name: current.name, reject: w.reject}
 
 	deleted := blockedDeletions(batch)
+	counts := make([]int, len(batch.Events)) // the number of documents of each event
 	for i := range batch.Events {
 		e := &batch.Events[i]
 		if e.Type == aggregates.DeletedType {
@@ -72,7 +74,8 @@ func (s eventSource) write(ctx context.Context, current status, batch *readmodel
 			continue
 		}
 
-		if err := w.addEvent(ctx, e); err != nil {
+		var err error
+		if counts[i], err = w.addEvent(ctx, e); err != nil {
 			return err
 		}
 	}
@@ -80,11 +83,25 @@ func (s eventSource) write(ctx context.Context, current status, batch *readmodel
 	if err := w.removeStreams(ctx, deleted); err != nil {
 		return err
 	}
-	if err := w.upload.finish(ctx, batch); err != nil {
+	if err := w.upload.finish(ctx, batch); err != nil || len(w.rejected) == 0 {
+		return err
+	}
+	if err := s.checkOwner(ctx, batch); err != nil {
 		return err
 	}
 
-	return w.rejections(batch)
+	return w.withdrawRejected(ctx, batch, counts)
+}
+
+// checkOwner returns wire.ErrFenced if another process has stored the batch. That process may have indexed the events
+// since, so their documents must not be withdrawn.
+func (s eventSource) checkOwner(ctx context.Context, batch *readmodel.Batch) error {
+	current, err := s.readReadyStatus(ctx, batch)
+	if err == nil && current.own.at(batch.Partition.Aggregate, batch.Partition.Number).Next > batch.From.Next {
+		return fmt.Errorf("%w: another process has moved the checkpoint of %s", wire.ErrFenced, batch.Partition)
+	}
+
+	return err
 }
 
 // blockedDeletions returns the addresses of the streams whose deletion the batch queues behind a dead letter. Their
@@ -115,22 +132,22 @@ type eventWriter struct {
 	rejected map[string]error
 }
 
-// addEvent adds the documents of an event to the upload.
-func (w *eventWriter) addEvent(ctx context.Context, e *event.Recorded) error {
+// addEvent adds the documents of an event to the upload, and returns their number.
+func (w *eventWriter) addEvent(ctx context.Context, e *event.Recorded) (count int, err error) {
 	values, err := usercode.CatchResult(func() ([]any, error) { return w.documents(e), nil })
 	if err != nil {
 		w.reject(documentID(e, 0), fmt.Errorf("the documents cannot be built: %w", err))
-		return nil
+		return 0, nil
 	}
 
 	metadata := elastic.Metadata{ID: e.Stream, Tenant: e.Tenant, Stream: e.Address().String()}
 	for number, value := range values {
 		if err := w.addValue(ctx, documentID(e, number), metadata, value); err != nil {
-			return err
+			return 0, err
 		}
 	}
 
-	return nil
+	return len(values), nil
 }
 
 // addValue adds one result of the application's function to the upload.
@@ -178,19 +195,33 @@ func (w *eventWriter) reject(id string, reason error) {
 	}
 }
 
-// rejections rejects the events that have a rejected document.
-func (w *eventWriter) rejections(batch *readmodel.Batch) error {
-	if len(w.rejected) == 0 {
-		return nil
-	}
-
-	var all []error
+// withdrawRejected returns the rejections of the events that have a rejected document. These events, and the later
+// events of their streams, become dead letters. So it first replaces all their documents with tombstones, which a retry
+// can overwrite. Otherwise a sum would include a part of an event, even after an operator has dropped it.
+func (w *eventWriter) withdrawRejected(ctx context.Context, batch *readmodel.Batch, counts []int) error {
+	var rejections []error
+	isBlocked := map[event.StreamKey]bool{}
 	for i := range batch.Events {
 		e := &batch.Events[i]
 		if reason := w.rejected[eventID(e)]; reason != nil {
-			all = append(all, readmodel.Reject(e, reason))
+			rejections = append(rejections, readmodel.Reject(e, reason))
+			isBlocked[e.Key()] = true
+		}
+		if !isBlocked[e.Key()] {
+			continue
+		}
+
+		for number := range counts[i] {
+			err := w.upload.add(ctx, documentID(e, number), eventDocumentVersion, []byte(elastic.Tombstone))
+			if err != nil {
+				return err
+			}
 		}
 	}
 
-	return errors.Join(all...)
+	if err := w.upload.flush(ctx); err != nil {
+		return err
+	}
+
+	return errors.Join(rejections...)
 }

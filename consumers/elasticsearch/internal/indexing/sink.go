@@ -46,7 +46,7 @@ type source interface {
 
 func (s sink) sourceOf(p readmodel.Partition) source {
 	if s.index.events() != nil {
-		return eventSource{index: s.index}
+		return eventSource{sink: s}
 	}
 
 	return rowSource{sink: s, partition: p, rejectedAt: map[event.StreamKey]int64{}}
@@ -107,7 +107,7 @@ func (s session) send(ctx context.Context, batch *readmodel.Batch) error {
 }
 
 // readReadyStatus reads the status, and checks it with checkReady.
-func (s session) readReadyStatus(ctx context.Context, batch *readmodel.Batch) (status, error) {
+func (s sink) readReadyStatus(ctx context.Context, batch *readmodel.Batch) (status, error) {
 	current, err := s.index.readStatus(ctx, s.db, s.version)
 	if err != nil {
 		return status{}, err
