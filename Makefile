@@ -21,6 +21,7 @@ generate: third-party
 	$(BUF) generate internal/testkit/freight --output internal/testkit/freight
 	$(BUF) generate internal/testkit/hotel --output internal/testkit/hotel
 	$(BUF) generate integration/random/internal --output integration/random/internal
+	$(BUF) generate docs/examples/giftcard --output docs/examples/giftcard
 	$(BUF) generate docs/examples/ticket --output docs/examples/ticket
 
 # Fails if generated code is stale, or if a schema violates buf's lint rules or cannot read the data of the latest

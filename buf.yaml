@@ -16,6 +16,9 @@ modules:
   - path: docs/examples/ticket
     lint: # the guides explain the messages
       use: [STANDARD]
+  - path: docs/examples/giftcard
+    lint: # the README explains the messages
+      use: [STANDARD]
   - path: dist/third_party
 lint:
   use:

@@ -10,8 +10,9 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// TestPictureOfTheREADME writes console.png, the overview of the sample shop under load, to CQRSFLOW_SCREENSHOTS.
-func TestPictureOfTheREADME(t *testing.T) {
+// TestPicturesOfTheDocs writes two pictures to CQRSFLOW_SCREENSHOTS: console.png, the overview of the sample shop under
+// load, and stream.png, the page of an order.
+func TestPicturesOfTheDocs(t *testing.T) {
 	dir := os.Getenv("CQRSFLOW_SCREENSHOTS")
 	if os.Getenv("CQRSFLOW_BROWSER") == "" || dir == "" {
 		t.Skip("CQRSFLOW_BROWSER or CQRSFLOW_SCREENSHOTS is not set")
@@ -37,12 +38,23 @@ func TestPictureOfTheREADME(t *testing.T) {
 		t.Errorf("the picture begins with %s, want %s", lanes, want)
 	}
 
-	picture, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
-	if err != nil {
-		t.Fatal(err)
-	}
+	save := func(name string) {
+		picture, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
+		if err != nil {
+			t.Fatal(err)
+		}
 
-	if err := os.WriteFile(filepath.Join(dir, "console.png"), picture, 0o600); err != nil {
-		t.Fatal(err)
+		if err := os.WriteFile(filepath.Join(dir, name), picture, 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
+	save("console.png")
+
+	s.send("orders/o-4711/place", `{"customer":"ada","lines":[`+line+`]}`, 200)
+	s.send("orders/o-4711/ship", "{}", 409)
+	s.send("orders/o-4711/pay", "{}", 200)
+	s.send("orders/o-4711/ship", "{}", 200)
+	b.do(chromedp.EmulateViewport(1280, 760), chromedp.Navigate(b.url+"/console/streams/order/o-4711"))
+	b.until(`document.getElementById("main").innerText.includes("is not paid")`)
+	save("stream.png")
 }

@@ -30,7 +30,7 @@ cp -R internal/testkit/freight internal/testkit/hotel "$tmp/old/internal/testkit
 mkdir "$tmp/old/integration"
 cp -R integration/random "$tmp/old/integration" # buf.yaml names it
 mkdir -p "$tmp/old/docs/examples"
-cp -R docs/examples/depot docs/examples/ticket "$tmp/old/docs/examples" # buf.yaml names them
+cp -R docs/examples/depot docs/examples/giftcard docs/examples/ticket "$tmp/old/docs/examples" # buf.yaml names them
 mkdir "$tmp/old/dist"
 cp -R dist/third_party "$tmp/old/dist"
 cp buf.yaml "$tmp/old"
