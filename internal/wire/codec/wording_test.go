@@ -21,43 +21,59 @@ func TestErrorsWithoutValuesNameTheFieldAndTheRule(t *testing.T) {
 	}{
 		"a standard rule": {
 			`int64 seconds = 1 [(buf.validate.field).int64.lte = 86400];`, `{"seconds": 5551234}`,
-			event.FieldError{Field: "seconds", Message: "must be at most 86400"}, false,
+			event.FieldError{Field: "seconds", Message: "must be at most 86400"},
+			false,
 		},
 		"a text as a key": {
 			`map<string, int32> m = 1 [(buf.validate.field).map.values.int32.gt = 0];`, `{"m": {"5551234": 0}}`,
-			event.FieldError{Field: "m[…]", Message: "must be greater than 0"}, true,
+			event.FieldError{Field: "m[…]", Message: "must be greater than 0"},
+			true,
 		},
 		"a number as a key": {
 			`map<int64, int32> m = 1 [(buf.validate.field).map.values.int32.gt = 0];`, `{"m": {"5551234": 0}}`,
-			event.FieldError{Field: "m[…]", Message: "must be greater than 0"}, true,
+			event.FieldError{Field: "m[…]", Message: "must be greater than 0"},
+			true,
 		},
 		"an element of a list": {
 			`repeated string s = 1 [(buf.validate.field).repeated.items.string.max_len = 2];`, `{"s": ["5551234"]}`,
-			event.FieldError{Field: "s[0]", Message: "must be at most 2 characters"}, false,
+			event.FieldError{Field: "s[0]", Message: "must be at most 2 characters"},
+			false,
 		},
 		"a fixed message": {
 			`string s = 1 [(buf.validate.field).cel = {id: "r", message: "is taken", expression: "this == ''"}];`,
-			`{"s": "5551234"}`, event.FieldError{Field: "s", Message: "is taken"}, false,
+			`{"s": "5551234"}`,
+			event.FieldError{Field: "s", Message: "is taken"},
+			false,
 		},
 		"a message in the expression": {
 			`string s = 1 [(buf.validate.field).cel = {id: "r", expression: "this == '' ? '' : 'is taken'"}];`,
-			`{"s": "5551234"}`, event.FieldError{Field: "s", Message: "is taken"}, false,
+			`{"s": "5551234"}`,
+			event.FieldError{Field: "s", Message: "is taken"},
+			false,
 		},
 		"a computed message of a field": {
 			`string s = 1 [(buf.validate.field).cel = {id: "free", expression: "this + ' is taken'"}];`,
-			`{"s": "5551234"}`, event.FieldError{Field: "s", Message: "breaks the rule free"}, true,
+			`{"s": "5551234"}`,
+			event.FieldError{Field: "s", Message: "breaks the rule free"},
+			true,
 		},
 		"a computed message of an element": {
 			`repeated string s = 1 [(buf.validate.field).repeated.items.cel = {id: "free", expression: "this"}];`,
-			`{"s": ["5551234"]}`, event.FieldError{Field: "s[0]", Message: "breaks the rule free"}, true,
+			`{"s": ["5551234"]}`,
+			event.FieldError{Field: "s[0]", Message: "breaks the rule free"},
+			true,
 		},
 		"a computed message of the command": {
 			`option (buf.validate.message).cel = {id: "free", expression: "this.s + ' is taken'"}; string s = 1;`,
-			`{"s": "5551234"}`, event.FieldError{Message: "breaks the rule free"}, true,
+			`{"s": "5551234"}`,
+			event.FieldError{Message: "breaks the rule free"},
+			true,
 		},
 		"a rule that fails": {
 			`string s = 1 [(buf.validate.field).cel = {id: "known", expression: "{'a': true}[this]"}];`,
-			`{"s": "5551234"}`, event.FieldError{Message: "the rules cannot be applied: error evaluating known"}, true,
+			`{"s": "5551234"}`,
+			event.FieldError{Message: "the rules cannot be applied: error evaluating known"},
+			true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
