@@ -143,8 +143,9 @@ func unknownPartitions(refs []Ref, statuses []Status) (partitions kadm.TopicsSet
 // lookup is a record whose status is requested from a leader.
 type lookup struct {
 	Ref
-	topicID [16]byte
-	status  *Status
+	topicID     [16]byte
+	leaderEpoch int32
+	status      *Status
 }
 
 // checkOnce tries to replace the unknown statuses. It asks all leaders concurrently.
@@ -168,8 +169,9 @@ func (c *Checker) checkOnce(ctx context.Context, refs []Ref, statuses []Status) 
 			return err
 		}
 
-		if leader := leaderOf(topic, ref.Partition); leader != unknownLeader {
-			byLeader[leader] = append(byLeader[leader], lookup{Ref: ref, topicID: topic.TopicID, status: &statuses[i]})
+		if leader, epoch := leaderOf(topic, ref.Partition); leader != unknownLeader {
+			l := lookup{Ref: ref, topicID: topic.TopicID, leaderEpoch: epoch, status: &statuses[i]}
+			byLeader[leader] = append(byLeader[leader], l)
 		}
 	}
 
@@ -181,14 +183,15 @@ func (c *Checker) checkOnce(ctx context.Context, refs []Ref, statuses []Status) 
 	return asking.Wait()
 }
 
-func leaderOf(topic *kmsg.MetadataResponseTopic, partition int32) int32 {
+// leaderOf returns the ID of a partition's leader, or unknownLeader, and the leader epoch.
+func leaderOf(topic *kmsg.MetadataResponseTopic, partition int32) (leader, epoch int32) {
 	for i := range topic.Partitions {
 		if topic.Partitions[i].Partition == partition {
-			return topic.Partitions[i].Leader
+			return topic.Partitions[i].Leader, topic.Partitions[i].LeaderEpoch
 		}
 	}
 
-	return unknownLeader
+	return unknownLeader, 0
 }
 
 // askLeader fetches from one broker until all statuses are known, an error occurs, or checkAttemptTime has passed.
@@ -244,6 +247,9 @@ func (c *Checker) request(lookups []lookup) *kmsg.FetchRequest {
 
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.Partition = l.Partition
+		// Without the epoch, a former leader would respond as a follower (KIP-392), and would stay in the cache. A
+		// follower can learn of a commit as late as replica.fetch.wait.max.ms after the leader.
+		partition.CurrentLeaderEpoch = l.leaderEpoch
 		partition.FetchOffset = l.Offset
 		partition.PartitionMaxBytes = checkBytes
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, partition)

@@ -25,6 +25,8 @@ type fetcher struct {
 	partition int32
 	topicID   [16]byte
 	leader    int32 // the ID of the partition's leader, or unknownLeader
+	// leaderEpoch makes a former leader reject the fetch. Otherwise it would respond as a follower, which can lag.
+	leaderEpoch int32
 }
 
 const (
@@ -125,6 +127,7 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (fetched response
 	topic := kmsg.NewFetchRequestTopic()
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.Partition = f.partition
+	partition.CurrentLeaderEpoch = f.leaderEpoch
 	partition.FetchOffset = offset
 	partition.PartitionMaxBytes = fetchBytes
 	topic.Topic = f.topic
@@ -180,7 +183,7 @@ func (f *fetcher) skipDeleted(ctx context.Context, offset int64, outOfRangeErr e
 	return response{next: starts[f.topic]}, nil
 }
 
-// findLeader looks up the partition's leader and the topic's ID.
+// findLeader looks up the partition's leader, its epoch and the topic's ID.
 func (f *fetcher) findLeader(ctx context.Context) error {
 	topics, err := kadm.NewClient(f.client).ListTopics(ctx, f.topic)
 	if err != nil {
@@ -202,5 +205,6 @@ func (f *fetcher) findLeader(ctx context.Context) error {
 
 	f.topicID = topic.ID
 	f.leader = partition.Leader
+	f.leaderEpoch = partition.LeaderEpoch
 	return nil
 }
