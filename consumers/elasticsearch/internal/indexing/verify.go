@@ -17,8 +17,9 @@ import (
 // catchUpTimeout is how long a verification waits for an index that lags behind its lists.
 const catchUpTimeout = time.Minute
 
-// Verify compares the active version of an index of states with the rows of its lists, while both keep changing. A built-in index
-// has no sources, so only the versions of its documents are compared. progress gets the number of compared rows.
+// Verify compares the active version of an index of states with the rows of its lists, while both keep changing. A
+// built-in index has no sources, so only the versions of its documents are compared. progress gets the number of
+// compared rows.
 func (x Index) Verify(ctx context.Context, db pg.DB, progress func(done, total int64)) (postgres.Comparison,
 	error,
 ) {
