@@ -7,45 +7,45 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// maxCachedScopes limits the size of a scopeCache. An entry takes about 200 bytes.
-const maxCachedScopes = 10_000
+// maxCached limits the size of a cache. An entry takes about 200 bytes.
+const maxCached = 10_000
 
-// scopeCache remembers the results of Set.Scope, which nearly every request needs and which takes several evaluations
-// of all policies. Entries never become stale, because a Set is immutable and the key contains all inputs of an
-// evaluation. The zero value is an empty cache. It is safe for concurrent use.
-type scopeCache struct {
-	mu     sync.RWMutex
-	scopes map[scopeKey]Scope
+// cache remembers results that depend only on who asks for what. Entries never become stale, because a Set is immutable
+// and the key contains all inputs of an evaluation. The zero value is an empty cache. It is safe for concurrent use.
+type cache[V any] struct {
+	mu      sync.RWMutex
+	entries map[cacheKey]V
 }
 
-// scopeKey contains everything that Vocabulary.queryEvaluation uses of a request. Relations are not part of it, because
-// a Scope covers all their combinations, and depends on no row.
-type scopeKey struct {
+// cacheKey contains the parts of a request that do not describe a stream or a row.
+type cacheKey struct {
 	kind  principal.Kind
 	id    string
 	roles string
-	query string
+	// action is a query or a command. isBackdated is false for a query.
+	action      string
+	isBackdated bool
 }
 
-func newScopeKey(p principal.Principal, query string) scopeKey {
+func newCacheKey(p principal.Principal, action string) cacheKey {
 	// A zero byte is not valid in a role, so different lists of roles cannot have the same text.
-	return scopeKey{kind: p.Kind, id: p.ID, roles: strings.Join(p.Roles, "\x00"), query: query}
+	return cacheKey{kind: p.Kind, id: p.ID, roles: strings.Join(p.Roles, "\x00"), action: action}
 }
 
-func (c *scopeCache) get(key scopeKey) (scope Scope, ok bool) {
+func (c *cache[V]) get(key cacheKey) (value V, ok bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	scope, ok = c.scopes[key]
-	return scope, ok
+	value, ok = c.entries[key]
+	return value, ok
 }
 
 // put adds an entry. A full cache is emptied first, because entries are cheap to compute again.
-func (c *scopeCache) put(key scopeKey, scope Scope) {
+func (c *cache[V]) put(key cacheKey, value V) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.scopes == nil || len(c.scopes) >= maxCachedScopes {
-		c.scopes = map[scopeKey]Scope{}
+	if c.entries == nil || len(c.entries) >= maxCached {
+		c.entries = map[cacheKey]V{}
 	}
 
-	c.scopes[key] = scope
+	c.entries[key] = value
 }

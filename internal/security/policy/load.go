@@ -141,7 +141,7 @@ var policyID = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 // and the types must match. A policy must test for an optional attribute before using it, and must be able to apply to
 // at least one request. Each policy needs a unique ID: @id("a-name"). The error joins one *Problem for each mistake.
 func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
-	set := &Set{vocabulary: vocabulary, tested: map[string][]string{}, scopes: &scopeCache{}}
+	set := &Set{vocabulary: vocabulary, tested: map[string][]string{}, scopes: &cache[Scope]{}}
 	var problems []*Problem
 	seen := map[string]*cedar.Policy{}
 	for _, src := range sources {
@@ -232,9 +232,17 @@ func (s *Set) add(id cedar.PolicyID, policy *cedar.Policy) error {
 		s.holds = append(s.holds, namedPolicy{id, evaluated})
 	}
 
+	isStateful, err := readsStream(policy)
+	if err != nil {
+		return err
+	}
+	if isStateful {
+		s.stateful = append(s.stateful, namedPolicy{id, withoutConditions(policy)})
+	}
+
 	s.policies = append(s.policies, namedPolicy{id, evaluated})
-	if unconditional := withoutConditions(policy); unconditional != nil {
-		s.possible = append(s.possible, namedPolicy{id, unconditional})
+	if policy.Effect() == cedar.Permit {
+		s.possible = append(s.possible, namedPolicy{id, withoutConditions(policy)})
 	}
 
 	return nil

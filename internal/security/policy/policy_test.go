@@ -285,12 +285,12 @@ func TestCachedScopes(t *testing.T) {
 		t.Errorf("anonymous has the scope %q without roles and %q as an auditor, want none and all", before, after)
 	}
 
-	for n := range maxCachedScopes {
+	for n := range maxCached {
 		s.Scope(user(fmt.Sprint("u-", n)), "orders.read")
 	}
 
-	if size := len(s.scopes.scopes); size > maxCachedScopes {
-		t.Errorf("the cache has %d entries, want at most %d", size, maxCachedScopes)
+	if size := len(s.scopes.entries); size > maxCached {
+		t.Errorf("the cache has %d entries, want at most %d", size, maxCached)
 	}
 }
 

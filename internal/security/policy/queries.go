@@ -20,7 +20,7 @@ import (
 // Scope returns which rows of a query's read model p may see. The query is "<read model>.read" or "<read
 // model>.history". The scope of an unknown query contains no rows.
 func (s *Set) Scope(p principal.Principal, query string) Scope {
-	key := newScopeKey(p, query)
+	key := newCacheKey(p, query)
 	scope, cached := s.scopes.get(key)
 	if !cached {
 		scope = s.evaluateScope(p, query)

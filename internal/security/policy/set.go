@@ -28,13 +28,19 @@ type Set struct {
 	possible []namedPolicy
 	// holds contains the forbid policies that name a stream with personal fields. findHold evaluates them.
 	holds []namedPolicy
+	// stateful contains the policies for which readsStream is true, in the form of withoutConditions. So they permit a
+	// request if one of them applies to its principal and its action.
+	stateful []namedPolicy
 	// tested maps each query to the relations that the policies test for it.
 	tested map[string][]string
 	// anonymous contains the roles of anonymous principals.
 	anonymous []string
 	// permitsAnonymous is computed once, because every request without credentials needs it.
 	permitsAnonymous bool
-	scopes           *scopeCache
+	// scopes contains the results of Scope, which nearly every request needs, and which takes several evaluations of
+	// all policies. Relations are not part of the key, because a Scope covers all their combinations.
+	scopes    *cache[Scope]
+	decisions *cache[statelessDecision]
 }
 
 type namedPolicy struct {
@@ -59,16 +65,11 @@ func (s *Set) Possible(p principal.Principal, command string) Decision {
 	return unconditional.decide(eval)
 }
 
-// withoutConditions returns a copy of p without conditions and for any resource, which Possible uses instead of p. It
-// returns nil for a forbid policy.
+// withoutConditions returns a policy that permits the principals and the actions of p, for any resource.
 func withoutConditions(p *cedar.Policy) *cedar.Policy {
 	original := (*ast.Policy)(p.AST())
-	if original.Effect != ast.EffectPermit {
-		return nil
-	}
-
 	return cedar.NewPolicyFromAST((*publicast.Policy)(&ast.Policy{
-		Effect:    original.Effect,
+		Effect:    ast.EffectPermit,
 		Principal: original.Principal,
 		Action:    original.Action,
 		Resource:  ast.ScopeTypeAll{},
@@ -104,6 +105,10 @@ type Decision struct {
 func (s *Set) Command(r *Request) Decision {
 	if denial, isHeld := s.findHold(r); isHeld {
 		return denial
+	}
+
+	if decision, ok := s.decideStateless(r); ok {
+		return decision
 	}
 
 	eval, err := s.vocabulary.commandEvaluation(r, s.anonymous)
@@ -153,7 +158,9 @@ func (s *Set) WithAnonymous(roles []string) (*Set, error) {
 
 	clone := *s
 	clone.anonymous = slices.Clone(roles)
-	clone.scopes = &scopeCache{} // the scopes of anonymous principals change
+	// The results for anonymous principals change.
+	clone.scopes = &cache[Scope]{}
+	clone.decisions = &cache[statelessDecision]{}
 	clone.permitsAnonymous = clone.permitsAnything(principal.Principal{})
 	return &clone, nil
 }

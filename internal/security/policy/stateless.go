@@ -1,0 +1,84 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/cedar-policy/cedar-go"
+	"github.com/cedar-policy/cedar-go/x/exp/ast"
+)
+
+// A service that sends many commands is usually permitted by its role alone. Its decision is then the same for every
+// stream, and is evaluated only once.
+
+// statelessDecision is the cached result for a principal and a command.
+type statelessDecision struct {
+	Decision
+	// isValid is false if a policy could decide differently for another stream.
+	isValid bool
+}
+
+// decideStateless returns the decision about a command, if no policy that reads the stream applies to its principal
+// and its type. It leaves an invalid request to the complete evaluation, which reports the mistake.
+func (s *Set) decideStateless(r *Request) (decision Decision, ok bool) {
+	aggregate, isKnown := s.vocabulary.commands[r.Command]
+	declared := s.vocabulary.resources[aggregate]
+	if !isKnown || !hasTypes(r.Attributes, declared.attributes) {
+		return Decision{}, false
+	}
+
+	key := newCacheKey(r.Principal, r.Command)
+	key.isBackdated = r.Backdated
+	cached, isCached := s.decisions.get(key)
+	if isCached {
+		return cached.Decision, cached.isValid
+	}
+
+	anyStream := cedar.Entity{UID: uid(declared.typ, "")}
+	context := cedar.RecordMap{attrBackdated: cedar.Boolean(r.Backdated)}
+	eval := s.vocabulary.newEvaluation(r.Principal, s.anonymous, r.Command, anyStream, context)
+	if stateful := (&Set{policies: s.stateful}).decide(eval); !stateful.Allowed {
+		cached = statelessDecision{Decision: s.decide(eval), isValid: true}
+	}
+
+	s.decisions.put(key, cached)
+	return cached.Decision, cached.isValid
+}
+
+// hasTypes reports whether attributes have the declared Cedar types.
+func hasTypes(attributes map[string]any, declared map[string]string) bool {
+	for name, typ := range declared {
+		if _, ok := valueOf(typ, attributes[name]); !ok {
+			return false
+		}
+	}
+
+	return true
+}
+
+// readsStream reports whether the result of a policy can depend on more than the principal, the action and
+// context.backdated. If in doubt, it is true.
+func readsStream(policy *cedar.Policy) (reads bool, err error) {
+	withoutBackdated, err := rewrite(policy, func(e expression) expression {
+		if entity, name := attributeOf(e); entity["Var"] == "context" && name == attrBackdated {
+			return expression{"Value": true}
+		}
+
+		return e
+	})
+	if err != nil {
+		return true, err
+	}
+
+	_, err = rewrite(withoutBackdated, func(e expression) expression {
+		// An entity of another type can be the stream, as in `order::"o-1".status`.
+		typ, isEntity := e["type"].(string)
+		mayBeStream := isEntity && !slices.Contains(statelessTypes, typ)
+		reads = reads || mayBeStream || e["Var"] == "resource" || e["Var"] == "context"
+		return e
+	})
+	_, isForAnyResource := policy.AST().Resource.(ast.ScopeTypeAll)
+	return reads || !isForAnyResource, err
+}
+
+// statelessTypes are the entity types that are never the resource of a command.
+var statelessTypes = []string{typeRole, typeUser, typeService, typeAnonymous, typeAction}
