@@ -197,6 +197,13 @@ func TestReplay(t *testing.T) {
 			return
 		}
 
+		// The handler of a subscriber must not be told that its changed command was carried out.
+		if c == subscriber || c == retrying {
+			dead := s.jobs().Await(t, 1, "--consumer", c.name, "--state", "dead")
+			assert.Contains(t, dead[0].Error, "command_id_reused")
+			s.jobs().Apply(t, "drop", "--consumer", c.name)
+		}
+
 		s.awaitIdle(t, c)
 		s.awaitEffects(t, c, "unchanged", 1)
 		s.awaitEffects(t, c, "wrong", 1)

@@ -551,7 +551,8 @@ func TestVerify(t *testing.T) {
 
 	if _, err := f.store.Pool().Exec(t.Context(),
 		`UPDATE cqrsflow_orders_v1.states SET version = 9, state = jsonb_set(state, '{lines,0,quantity}', '2') WHERE id = 'o-1'; DELETE FROM cqrsflow_orders_v1.states WHERE id = 'o-2';
-		INSERT INTO cqrsflow_orders_v1.states SELECT 'o-nobody', tenant, version, owner, state, created_at, updated_at, snapshot, bytes, words FROM cqrsflow_orders_v1.states WHERE id = 'o-5';
+		INSERT INTO cqrsflow_orders_v1.states (id, tenant, version, owner, state, created_at, updated_at, snapshot, bytes, words)
+		SELECT 'o-nobody', tenant, version, owner, state, created_at, updated_at, snapshot, bytes, words FROM cqrsflow_orders_v1.states WHERE id = 'o-5';
 		UPDATE cqrsflow_history_v1.events SET data = '\x00' WHERE stream = 'o-4' AND version = 2`); err != nil {
 		t.Fatal(err)
 	}
