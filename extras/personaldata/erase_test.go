@@ -240,6 +240,8 @@ func TestEraseWithoutData(t *testing.T) {
 	assert.ErrorContains(t, err, "there are guest, booking")
 }
 
+// A booking has two times, and each has a column. Only the time that is not personal has statistics: the date of birth
+// is inside the personal field contact.
 func TestListsHaveNoStatisticsOfStates(t *testing.T) {
 	app := sharedApp(t)
 	ctx := t.Context()
@@ -253,7 +255,9 @@ func TestListsHaveNoStatisticsOfStates(t *testing.T) {
 	const sql = `SELECT array_agg(attname::text) FROM pg_stats
 		WHERE schemaname = 'cqrsflow_bookings_v1' AND tablename = 'states'`
 	require.NoError(t, pool.QueryRow(ctx, sql).Scan(&columns))
-	assert.ElementsMatch(t, []string{"id", "tenant", "version", "created_at", "updated_at", "bytes"}, columns)
+	want := []string{"id", "tenant", "version", "anonymize_at", "created_at", "updated_at", "bytes"}
+	assert.ElementsMatch(t, want, columns)
+	mustExec(t, app, `SELECT contact_born_at FROM cqrsflow_bookings_v1.states`)
 }
 
 func TestReceiptTextIsShort(t *testing.T) {

@@ -391,6 +391,7 @@ type Contact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Phone         string                 `protobuf:"bytes,2,opt,name=phone,proto3" json:"phone,omitempty"`
+	BornAt        *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=born_at,json=bornAt,proto3" json:"born_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -437,6 +438,13 @@ func (x *Contact) GetPhone() string {
 		return x.Phone
 	}
 	return ""
+}
+
+func (x *Contact) GetBornAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BornAt
+	}
+	return nil
 }
 
 type Companion struct {
@@ -769,10 +777,11 @@ const file_v1_hotel_proto_rawDesc = "" +
 	"\n" +
 	"RoomsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12)\n" +
-	"\x05value\x18\x02 \x01(\v2\x13.hotel.v1.CompanionR\x05value:\x028\x01\"3\n" +
+	"\x05value\x18\x02 \x01(\v2\x13.hotel.v1.CompanionR\x05value:\x028\x01\"h\n" +
 	"\aContact\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05phone\x18\x02 \x01(\tR\x05phone\"J\n" +
+	"\x05phone\x18\x02 \x01(\tR\x05phone\x123\n" +
+	"\aborn_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06bornAt\"J\n" +
 	"\tCompanion\x12\x19\n" +
 	"\bguest_id\x18\x01 \x01(\tR\aguestId\x12\"\n" +
 	"\x04name\x18\x02 \x01(\tB\x0e\xb2\xdf%\n" +
@@ -848,22 +857,23 @@ var file_v1_hotel_proto_depIdxs = []int32{
 	7,  // 1: hotel.v1.Booking.companions:type_name -> hotel.v1.Companion
 	12, // 2: hotel.v1.Booking.rooms:type_name -> hotel.v1.Booking.RoomsEntry
 	15, // 3: hotel.v1.Booking.anonymize_at:type_name -> google.protobuf.Timestamp
-	6,  // 4: hotel.v1.Book.contact:type_name -> hotel.v1.Contact
-	7,  // 5: hotel.v1.Book.companions:type_name -> hotel.v1.Companion
-	13, // 6: hotel.v1.Book.rooms:type_name -> hotel.v1.Book.RoomsEntry
-	15, // 7: hotel.v1.Book.anonymize_at:type_name -> google.protobuf.Timestamp
-	6,  // 8: hotel.v1.Booked.contact:type_name -> hotel.v1.Contact
-	7,  // 9: hotel.v1.Booked.companions:type_name -> hotel.v1.Companion
-	14, // 10: hotel.v1.Booked.rooms:type_name -> hotel.v1.Booked.RoomsEntry
-	15, // 11: hotel.v1.Booked.anonymize_at:type_name -> google.protobuf.Timestamp
-	7,  // 12: hotel.v1.Booking.RoomsEntry.value:type_name -> hotel.v1.Companion
-	7,  // 13: hotel.v1.Book.RoomsEntry.value:type_name -> hotel.v1.Companion
-	7,  // 14: hotel.v1.Booked.RoomsEntry.value:type_name -> hotel.v1.Companion
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	15, // 4: hotel.v1.Contact.born_at:type_name -> google.protobuf.Timestamp
+	6,  // 5: hotel.v1.Book.contact:type_name -> hotel.v1.Contact
+	7,  // 6: hotel.v1.Book.companions:type_name -> hotel.v1.Companion
+	13, // 7: hotel.v1.Book.rooms:type_name -> hotel.v1.Book.RoomsEntry
+	15, // 8: hotel.v1.Book.anonymize_at:type_name -> google.protobuf.Timestamp
+	6,  // 9: hotel.v1.Booked.contact:type_name -> hotel.v1.Contact
+	7,  // 10: hotel.v1.Booked.companions:type_name -> hotel.v1.Companion
+	14, // 11: hotel.v1.Booked.rooms:type_name -> hotel.v1.Booked.RoomsEntry
+	15, // 12: hotel.v1.Booked.anonymize_at:type_name -> google.protobuf.Timestamp
+	7,  // 13: hotel.v1.Booking.RoomsEntry.value:type_name -> hotel.v1.Companion
+	7,  // 14: hotel.v1.Book.RoomsEntry.value:type_name -> hotel.v1.Companion
+	7,  // 15: hotel.v1.Booked.RoomsEntry.value:type_name -> hotel.v1.Companion
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_v1_hotel_proto_init() }
