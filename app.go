@@ -123,6 +123,19 @@ func (a *App) Privileged() *App { return &App{hidden.Of(app.Of(a).Privileged())}
 // an orderly shutdown. Stop your HTTP server before you cancel ctx. Run must be called only once.
 func (a *App) Run(ctx context.Context) error { return wire.OneCategory(app.Of(a).Run(ctx)) }
 
+// Migrate prepares an upgrade or a rollback to this application, while the previous release keeps running. It does what
+// the subcommand `migrate` of package cli does: it creates missing topics, and builds the read models whose versions
+// have changed, without switching readers to them. It returns when they have caught up with the log, which can take as
+// long as a rebuild. If ctx ends first, the next call continues.
+//
+// Call Migrate instead of Run, in a separate step before you replace the running processes. It needs an external Kafka
+// and PostgreSQL, and ignores Config.Roles. After an error, the previous release is not affected, and this release must
+// not be deployed. Errors wrap [event.ErrConfig] if the release cannot read the log, or has a wrong definition.
+func (a *App) Migrate(ctx context.Context) error {
+	const skipsTopics = false
+	return wire.OneCategory(app.Of(a).Migrate(ctx, skipsTopics))
+}
+
 // Ready blocks until the App decides commands and its read models are up to date. It does not wait for the backlog of a
 // subscriber, or for a projection or reactor that keeps failing; /readyz reports these cases. It returns ctx.Err() if
 // ctx ends first, or [event.ErrUnavailable] if Run has returned.

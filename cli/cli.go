@@ -35,6 +35,8 @@ type cli struct {
 	Dev   devCmd   `cmd:"" group:"Run" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
 	Serve serveCmd `cmd:"" group:"Run" help:"Run the roles in --roles against external Kafka and PostgreSQL servers."`
 
+	Migrate migrateCmd `cmd:"" group:"Run" help:"Prepare an upgrade or a rollback to this program: create its topics and build its read models, while the previous release keeps running. Takes the settings of serve."`
+
 	Publish  subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is not accepted."`
 	Import   importCmd          `cmd:"" group:"Streams" help:"Import commands from a file."`
 	Stream   streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
@@ -65,6 +67,7 @@ func newCLI(prog *program.Program) *cli {
 	return &cli{
 		Dev:        newDevCmd(prog),
 		Serve:      newServeCmd(prog),
+		Migrate:    newMigrateCmd(prog),
 		Import:     newImportCmd(),
 		Consumer:   newConsumerCmd(),
 		Jobs:       newJobsCmd(prog),

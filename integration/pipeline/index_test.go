@@ -150,14 +150,68 @@ func TestIndexFollowsTheVersionsOfItsLists(t *testing.T) {
 	deploy("LIST_VERSION=3", "STAYS_VERSION=2")
 	process.AwaitReady(t)
 	s.awaitAgreement(t)
+}
 
-	deploy("LIST_VERSION=2", "STAYS_VERSION=1")
-	s.awaitOutput(t, "bookings", "projection", "list")
-	s.Must(t, "projection", "rollback", "guests")
-	s.Must(t, "projection", "rollback", "bookings")
-	s.Must(t, "projection", "rebuild", "stays")
+// activeVersions returns the numbers of the versions that readers see, by read model.
+func (s system) activeVersions(t *testing.T) map[string]int {
+	t.Helper()
+	var versions []operator.ProjectionVersion
+	require.NoError(t, json.Unmarshal([]byte(s.Must(t, "projection", "list", "--json").Stdout), &versions))
+
+	active := map[string]int{}
+	for _, version := range versions {
+		if version.State == operator.VersionActive {
+			active[version.Projection] = version.Version
+		}
+	}
+
+	return active
+}
+
+func TestMigrateBuildsIndexesBeforeTheDeployment(t *testing.T) {
+	s := newSystem(t)
+	process := s.Serve(t, allRoles)
 	process.AwaitReady(t)
-	s.book(t, "b", "ada", 5)
+	s.book(t, "a", "ada", 5)
+	s.register(t, "ada", "lovelace", "uk")
+	s.awaitAgreement(t)
+	first := s.activeVersions(t)
+
+	migrate := func(settings ...string) {
+		before := s.activeVersions(t)
+		s.Configure(settings...)
+		s.Must(t, "migrate")
+		require.Equal(t, before, s.activeVersions(t), "migrate has switched readers")
+	}
+	replaceProcess := func() {
+		process.Terminate(t)
+		process = s.Serve(t, allRoles)
+		process.AwaitReady(t)
+	}
+
+	// The index is filled from lists that are not active yet, and their switch keeps it.
+	migrate("LIST_VERSION=2", "STAYS_VERSION=1")
+	replaceProcess()
+	assert.Equal(t, "lovelace", s.awaitAgreement(t)["acme/a"].Guest)
+	assert.Equal(t, first["stays"]+1, s.activeVersions(t)["stays"])
+
+	// The retired versions have the name, and must lose it before anybody reads them.
+	s.Must(t, "personal-data", "erase", "ada", "--tenant", "acme", "--yes", "--wait", "50s")
+	migrate("LIST_VERSION=1", "STAYS_VERSION=1")
+	replaceProcess()
+	stays, err := s.stays(t)
+	require.NoError(t, err)
+	assert.Empty(t, stays["acme/a"].Guest)
+	s.awaitAgreement(t)
+	assert.Equal(t, first, s.activeVersions(t), "the rollback continues the retired versions")
+
+	// A paused list stands for one that a process of the previous release holds up, at an event that it cannot read.
+	migrate("LIST_VERSION=1", "STAYS_VERSION=2")
+	s.Must(t, "consumer", "pause", "bookings", "--reason", "it is held up")
+	s.book(t, "b", "bea", 7)
+	replaceProcess()
+	assert.Greater(t, s.activeVersions(t)["stays"], first["stays"])
+	s.Must(t, "consumer", "resume", "bookings")
 	assert.Len(t, s.awaitAgreement(t), 2)
 }
 

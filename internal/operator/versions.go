@@ -14,8 +14,9 @@ const (
 	VersionBuilding VersionState = "building"
 	// VersionActive means that readers see the version.
 	VersionActive VersionState = "active"
-	// VersionRetired means that another version has replaced this version. It is no longer updated, and remains
-	// until it is dropped or the next rebuild begins. Until then, a rollback can make it active again.
+	// VersionRetired means that another version has replaced this version, or that its release was rolled back. It
+	// is no longer updated, and remains until it is dropped or the next rebuild begins. Until then, a rollback can
+	// make it active again.
 	VersionRetired VersionState = "retired"
 	// VersionVerifying means that the version is filled only to be compared with the active version. The process
 	// that compares the versions fills it.

@@ -169,11 +169,11 @@ func (s *Versioned) belongsToAnotherRelease(progress postgres.Progress) bool {
 }
 
 // describeAbandonedRebuild explains a rebuild that another release has requested, and that no process continues. It
-// delays erasures and other rebuilds. Only an operator can cancel it, because a process cannot tell a rollback from a
-// rolling update in which the new processes have yet to start.
+// delays erasures and other rebuilds. A process does not cancel it, because it cannot tell an abandoned deployment from
+// one whose processes have yet to start. The next `cqrsflow migrate` does.
 func describeAbandonedRebuild(progress postgres.Progress) string {
-	return fmt.Sprintf("another release has requested version %d, and no process is building it; "+
-		"unless that release is being deployed, run `cqrsflow projection cancel %s`",
+	return fmt.Sprintf("another release has requested version %d, and no process is updating it; "+
+		"deploy that release, or run `cqrsflow projection cancel %s`",
 		progress.Version, progress.Consumer)
 }
 

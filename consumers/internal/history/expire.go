@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // expiryBatch is the number of rows that one statement deletes. It keeps transactions and their locks short.
@@ -32,8 +31,8 @@ func DeleteExpired(ctx context.Context, store *postgres.Store, retention time.Du
 	}
 
 	for _, version := range versions {
-		// A version that is being filled has no indexes yet.
-		if version.State != operator.VersionActive && version.State != operator.VersionRetired {
+		// A version that has never been active may have no indexes yet.
+		if version.Switched.IsZero() {
 			continue
 		}
 

@@ -25,7 +25,7 @@ var migrations embed.FS
 // Migrate creates or updates the tables of the sinks and of the read models, and the views that readers use. If another
 // process is migrating, Migrate waits for that process.
 //
-// A projection's first version is active immediately. If the active version has an older schema version than the model,
+// A projection's first version is active immediately. If the model belongs to a later release (rebuild.NeedsRequest),
 // Migrate requests a new version, which a rebuild.Driver fills. Until then, readers continue to see the active version.
 //
 // Errors wrap event.ErrUnavailable if the server cannot be reached, and event.ErrConfig if a required schema or view
@@ -154,8 +154,7 @@ func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model readmod
 
 // register records a projection's first version as active, and returns all versions.
 //
-// If the model has a later schema version than the active version, register requests a new version. A version that is
-// still being built for an earlier schema version is dropped.
+// If rebuild.NeedsRequest returns true, register requests a new version, and drops the version that is being built.
 func (s catalog) register(
 	ctx context.Context,
 	conn *pgx.Conn,
@@ -187,23 +186,20 @@ func (s catalog) register(
 			return err
 		}
 
-		active, _ := rebuild.Of(versions, operator.VersionActive)
-		building, isBuilding := rebuild.Of(versions, operator.VersionBuilding)
+		if !rebuild.NeedsRequest(versions, model.SchemaVersion()) {
+			return nil
+		}
 
 		// An earlier release is being replaced, so nobody would finish the version that it was building.
-		if isBuilding && building.SchemaVersion < model.SchemaVersion() {
+		if building, isBuilding := rebuild.Of(versions, operator.VersionBuilding); isBuilding {
 			if err := s.drop(ctx, tx, model.Name(), building.Number); err != nil {
 				return err
 			}
-
-			isBuilding = false
 		}
 
-		if active.SchemaVersion < model.SchemaVersion() && !isBuilding {
-			_, err := s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), operator.VersionBuilding)
-			if err != nil {
-				return err
-			}
+		_, err = s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), operator.VersionBuilding)
+		if err != nil {
+			return err
 		}
 
 		versions, err = s.versionsOf(ctx, tx, model)
@@ -222,8 +218,9 @@ func (s catalog) publish(
 	tablesChanged bool,
 ) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		restored, err := tx.Exec(ctx,
-			s.SQL(`UPDATE {meta}.consumers SET withdrawn = false WHERE consumer = $1 AND withdrawn`), model.Name())
+		// A withdrawn read model has missed events, so it does not count as filled until it has caught up again.
+		restored, err := tx.Exec(ctx, s.SQL(`UPDATE {meta}.consumers SET withdrawn = false, filled_version = 0
+			WHERE consumer = $1 AND withdrawn RETURNING `+announceReset), model.Name())
 		if err != nil {
 			return err
 		}

@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -50,7 +49,8 @@ func (s catalog) checkSameSources(ctx context.Context, conn *pgx.Conn, model rea
 	}
 }
 
-// renewMirrors requests a new version of each search index that mirrors this read model.
+// renewMirrors requests a new version of each search index that mirrors this read model, after a rebuild with the same
+// schema version. The rebuild may have corrected rows without changing their versions.
 func (v *Versions) renewMirrors(ctx context.Context, tx pgx.Tx, newVersion int) error {
 	// Two sources of a mirror can switch at the same time. The lock needs its own statement, because a statement that
 	// has waited for a lock does not see the versions that the other switch has committed.
@@ -62,25 +62,8 @@ func (v *Versions) renewMirrors(ctx context.Context, tx pgx.Tx, newVersion int) 
 		return err
 	}
 
-	// m is the mirror's active version. It has no sources if an earlier release has built it.
-	rows, _ = tx.Query(ctx, v.store.SQL(`SELECT p.consumer, coalesce(
-			m.own_schema_version + (SELECT sum(schema_version)::bigint FROM {meta}.versions
-				WHERE consumer = ANY(m.sources) AND state = 'active'),
-			m.schema_version)
-		FROM {meta}.consumers p
-		JOIN {meta}.versions m ON m.consumer = p.consumer AND m.version = p.active_version
-		WHERE p.consumer = ANY($1)`), mirrors)
-	type renewal struct {
-		Mirror        string
-		SchemaVersion int
-	}
-	renewals, err := pgx.CollectRows(rows, pgx.RowToStructByPos[renewal])
-	if err != nil {
-		return err
-	}
-
-	for _, r := range renewals {
-		if err := v.renewMirror(ctx, tx, r.Mirror, r.SchemaVersion, newVersion); err != nil {
+	for _, mirror := range mirrors {
+		if err := v.renewMirror(ctx, tx, mirror, newVersion); err != nil {
 			return err
 		}
 	}
@@ -88,36 +71,39 @@ func (v *Versions) renewMirrors(ctx context.Context, tx pgx.Tx, newVersion int) 
 	return nil
 }
 
-// renewMirror requests a new version of a mirror. A new version that is already being built is kept if it was requested
-// after newVersion. Such a version has waited for newVersion, so it contains no outdated rows. A version without
-// own_schema_version has not been prepared by any process. It may stand for a combination of sources that no release
-// has. A prepared version that does not read this list is kept, too.
-func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, mirror string, schemaVersion, newVersion int) error {
+// renewMirror requests a new version of a mirror. It gets the schema version of the version that is being built, which
+// may belong to the next release, and otherwise that of the active version.
+//
+// A new version that is already being built is kept if it was requested after newVersion. Such a version has waited for
+// newVersion, so it contains no outdated rows. A prepared version that does not read this list is kept, too.
+func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, mirror string, newVersion int) error {
 	type mirrorVersion struct {
-		Version int
-		IsKept  bool
+		Version, SchemaVersion int
+		State                  operator.VersionState
+		IsKept                 bool
 	}
 	rows, _ := tx.Query(ctx,
-		v.store.SQL(`SELECT m.version, m.state = 'building' AND m.switched_at IS NULL AND CASE
-				WHEN m.own_schema_version IS NULL THEN m.began_at >= n.began_at AND m.schema_version = $4
-				ELSE m.began_at >= n.began_at OR $2 <> ALL(m.sources) END
+		v.store.SQL(`SELECT m.version, m.schema_version, m.state, m.state = 'building' AND m.switched_at IS NULL
+			AND (m.began_at >= n.began_at OR m.own_schema_version IS NOT NULL AND $2 <> ALL(m.sources))
 		FROM {meta}.versions m, {meta}.versions n
-		WHERE m.consumer = $1 AND m.state IN ('building', 'retired') AND n.consumer = $2 AND n.version = $3`),
-		mirror, v.model.Name(), newVersion, schemaVersion)
-	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[mirrorVersion])
-	if err != nil {
+		WHERE m.consumer = $1 AND n.consumer = $2 AND n.version = $3
+		ORDER BY m.state = 'building' DESC, m.state = 'active' DESC`),
+		mirror, v.model.Name(), newVersion)
+	versions, err := pgx.CollectRows(rows, pgx.RowToStructByPos[mirrorVersion])
+	if err != nil || len(versions) == 0 || versions[0].IsKept {
 		return err
 	}
-	if slices.ContainsFunc(others, func(m mirrorVersion) bool { return m.IsKept }) {
-		return nil
-	}
 
-	for _, other := range others {
-		if err := v.store.drop(ctx, tx, mirror, other.Version); err != nil {
+	for _, outdated := range versions {
+		if outdated.State == operator.VersionActive {
+			continue
+		}
+
+		if err := v.store.drop(ctx, tx, mirror, outdated.Version); err != nil {
 			return err
 		}
 	}
 
-	_, err = v.store.insertVersion(ctx, tx, mirror, schemaVersion, operator.VersionBuilding)
+	_, err = v.store.insertVersion(ctx, tx, mirror, versions[0].SchemaVersion, operator.VersionBuilding)
 	return err
 }

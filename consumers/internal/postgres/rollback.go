@@ -31,7 +31,7 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 				"next rebuild begins", event.ErrNotFound, name)
 		case retired.SchemaVersion != v.model.SchemaVersion():
 			return fmt.Errorf("%w: version %d of %s has schema version %d, and this program fills schema version "+
-				"%d: deploy the release that built it, and run this again",
+				"%d: to go back, deploy the release that built it",
 				event.ErrInvalid, retired.Number, name, retired.SchemaVersion, v.model.SchemaVersion())
 		case retired.StorageID == "":
 			return fmt.Errorf("%w: tables of version %d of %s were deleted", event.ErrNotFound, retired.Number, name)
@@ -47,10 +47,10 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 	return version, nil
 }
 
-// lastRetired returns the retired version that readers saw last.
+// lastRetired returns the retired version that readers saw last. It ignores versions that have never been active.
 func lastRetired(all []rebuild.Version) (last rebuild.Version, found bool) {
 	for _, v := range all {
-		if v.State == operator.VersionRetired && (!found || v.Switched.After(last.Switched)) {
+		if v.State == operator.VersionRetired && v.Switched.After(last.Switched) {
 			last = v
 			found = true
 		}
@@ -72,6 +72,7 @@ func (v *Versions) setState(ctx context.Context, tx pgx.Tx, version int, state o
 func (s *Store) Counts(ctx context.Context, projection string) ([]operator.RowCount, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT version FROM {meta}.versions WHERE consumer = $1 AND state IN ('active', 'retired')
+			AND switched_at IS NOT NULL
 		ORDER BY state, switched_at DESC LIMIT 2`, projection)
 	versions, err := pgx.CollectRows(rows, pgx.RowTo[int])
 	if err != nil {

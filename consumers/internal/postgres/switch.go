@@ -79,7 +79,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 			}
 		}
 
-		return v.activate(ctx, tx, old.Number, version)
+		return v.activate(ctx, tx, old, building)
 	})
 	switch {
 	case errors.Is(err, errBehind), isLockTimeout(err):
@@ -137,22 +137,22 @@ func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, model readmodel.Retai
 }
 
 // activate retires the old version, makes the new version active, and points the views to it.
-func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersion int) error {
+func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersion rebuild.Version) error {
 	statements := []struct {
 		sql  string
 		args []any
 	}{
 		{
 			`UPDATE {meta}.versions SET state = 'retired' WHERE consumer = $1 AND version = $2`,
-			[]any{v.model.Name(), oldVersion},
+			[]any{v.model.Name(), oldVersion.Number},
 		},
 		{
 			`UPDATE {meta}.versions SET state = 'active', switched_at = now() WHERE consumer = $1 AND version = $2`,
-			[]any{v.model.Name(), newVersion},
+			[]any{v.model.Name(), newVersion.Number},
 		},
 		{
 			`UPDATE {meta}.consumers SET active_version = $2, filled_version = $2 WHERE consumer = $1`,
-			[]any{v.model.Name(), newVersion},
+			[]any{v.model.Name(), newVersion.Number},
 		},
 	}
 	for _, statement := range statements {
@@ -161,11 +161,14 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersi
 		}
 	}
 
-	if err := v.renewMirrors(ctx, tx, newVersion); err != nil {
-		return err
+	// If the schema version changes, so do those of the mirrors, and their new versions have read the new rows.
+	if newVersion.SchemaVersion == oldVersion.SchemaVersion {
+		if err := v.renewMirrors(ctx, tx, newVersion.Number); err != nil {
+			return err
+		}
 	}
 
-	return v.store.createViewsWithRetry(ctx, tx, v.model, newVersion)
+	return v.store.createViewsWithRetry(ctx, tx, v.model, newVersion.Number)
 }
 
 // A switch waits up to viewAttempts times, each for viewTimeout, for queries that have locked a view. A query that uses

@@ -89,9 +89,7 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 	err = v.change(ctx, "begin a version", func(tx pgx.Tx, versions []rebuild.Version) (err error) {
 		var isBuilding bool
 		version, isBuilding = rebuild.Of(versions, operator.VersionBuilding)
-		// After a rollback, the version that a source has requested of a mirror may belong to no release.
-		_, isIndex := v.model.(readmodel.SearchIndex)
-		if isBuilding && (!isIndex || version.SchemaVersion == v.model.SchemaVersion()) {
+		if isBuilding {
 			return nil
 		}
 

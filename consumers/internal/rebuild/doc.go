@@ -11,6 +11,10 @@
 // version that its code can update, and tries to switch. Any process may end at any time, including the process that
 // requested the version.
 //
+// Before a deployment, [Build] fills the versions of the new release while the previous release keeps running. It does
+// not switch, so the new processes find versions that they can switch to at once. The same happens before a rollback.
+// A process never takes back such a decision (see [NeedsRequest]).
+//
 // During a switch, writes to the old version are blocked while the two versions are compared. Readers therefore never
 // see older data than they have seen before.
 package rebuild

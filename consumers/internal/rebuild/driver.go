@@ -153,7 +153,7 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 	}
 
 	d.stopOutdatedRunners(versions)
-	if d.lacksOwnVersion(versions) {
+	if NeedsRequest(versions, d.cfg.SchemaVersion) {
 		d.requestOwnVersion(ctx)
 		return false
 	}
@@ -183,15 +183,8 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 	return switched
 }
 
-// lacksOwnVersion reports whether this release needs a new version that nobody builds. A process requests that version
-// when it starts, but a failover of PostgreSQL can lose the request.
-func (d *Driver) lacksOwnVersion(versions []Version) bool {
-	active, _ := Of(versions, operator.VersionActive)
-	building, _ := Of(versions, operator.VersionBuilding)
-	return max(active.SchemaVersion, building.SchemaVersion) < d.cfg.SchemaVersion
-}
-
-// requestOwnVersion repeats the request of the start. The next poll finds the new version.
+// requestOwnVersion repeats the request of the start, which a failover of PostgreSQL can lose. The next poll finds the
+// new version.
 func (d *Driver) requestOwnVersion(ctx context.Context) {
 	if err := d.cfg.Store.Restore(ctx); err != nil {
 		d.recordError(ctx, "cannot request the version that this release needs", err)
@@ -304,9 +297,8 @@ func (d *Driver) stopOutdatedRunners(versions []Version) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	active, _ := Of(versions, operator.VersionActive)
-	if !d.mu.hasVersions && active.SchemaVersion > d.cfg.SchemaVersion {
-		d.log.Error("this release is older than the read model: " + d.describeNewerVersion(active))
+	if !d.mu.hasVersions && d.needsMigration(versions) {
+		d.log.Error(describeOtherRelease(versions))
 	}
 
 	d.mu.hasVersions = true
@@ -433,14 +425,18 @@ func (d *Driver) Runners() map[int]*runner.Runner {
 	return out
 }
 
-// describeNewerVersion explains why this release of the application cannot update the active version.
-func (d *Driver) describeNewerVersion(active Version) string {
+// needsMigration reports whether this release has no version to update, and may not request one.
+func (d *Driver) needsMigration(versions []Version) bool {
+	return !slices.ContainsFunc(versions, d.canUpdate) && !NeedsRequest(versions, d.cfg.SchemaVersion)
+}
+
+// describeOtherRelease explains needsMigration to an operator.
+func describeOtherRelease(versions []Version) string {
 	// The schema versions are omitted, because a list's schema version differs from the versions in the code.
-	return fmt.Sprintf("a later release, with a higher decider.Version, ListVersion or SchemaVersion, "+
-		"has built version %d, which this release cannot update; that is expected during a rolling update; "+
-		"after a rollback, run `cqrsflow projection rebuild %s` with this release, "+
-		"or `cqrsflow projection rollback %[2]s` if the former version still exists",
-		active.Number, d.cfg.Runner.Name)
+	active, _ := Of(versions, operator.VersionActive)
+	return fmt.Sprintf("another release, with another decider.Version, ListVersion, SchemaVersion or Index.Version, "+
+		"has built version %d, which this release cannot update; that is expected while this process is being "+
+		"replaced; to deploy this release instead, run `cqrsflow migrate` with it", active.Number)
 }
 
 // Ready reports whether this process updates the active version and has caught up. If not, it also returns the reason.
@@ -450,9 +446,10 @@ func (d *Driver) Ready() (bool, string) {
 	d.mu.Lock()
 	hasVersions := d.mu.hasVersions
 	lastError := d.mu.lastError
-	active, _ := Of(d.mu.versions, operator.VersionActive)
+	versions := d.mu.versions
+	active, _ := Of(versions, operator.VersionActive)
 	activeRunner := d.mu.runners[active.Number]
-	building, _ := Of(d.mu.versions, operator.VersionBuilding)
+	building, _ := Of(versions, operator.VersionBuilding)
 	buildingRunner := d.mu.runners[building.Number]
 	d.mu.Unlock()
 	switch {
@@ -463,14 +460,14 @@ func (d *Driver) Ready() (bool, string) {
 	case active.SchemaVersion != d.cfg.SchemaVersion && buildingRunner != nil && buildingRunner.Degraded():
 		_, reason := buildingRunner.Ready()
 		return false, fmt.Sprintf("this release needs version %d, which cannot be built: %s", building.Number, reason)
-	case active.SchemaVersion < d.cfg.SchemaVersion && buildingRunner != nil && lastError != "":
+	case active.SchemaVersion != d.cfg.SchemaVersion && buildingRunner != nil && lastError != "":
 		return false, fmt.Sprintf("this release needs version %d: %s", building.Number, lastError)
-	case active.SchemaVersion < d.cfg.SchemaVersion:
+	case d.needsMigration(versions):
+		return false, describeOtherRelease(versions)
+	case active.SchemaVersion != d.cfg.SchemaVersion:
 		return false, fmt.Sprintf(
 			"readers see version %d, of schema version %d; a version with schema version %d is being built",
 			active.Number, active.SchemaVersion, d.cfg.SchemaVersion)
-	case active.SchemaVersion > d.cfg.SchemaVersion:
-		return false, d.describeNewerVersion(active)
 	case activeRunner == nil:
 		return false, cmp.Or(lastError, "the projection is being started")
 	}
@@ -516,11 +513,14 @@ func (d *Driver) Waiting() bool {
 }
 
 // OwnsActiveVersion reports whether the active version has this release's schema version.
-func (d *Driver) OwnsActiveVersion() bool {
+func (d *Driver) OwnsActiveVersion() bool { return d.activeVersion().SchemaVersion == d.cfg.SchemaVersion }
+
+// activeVersion returns the version that was active at the last poll.
+func (d *Driver) activeVersion() Version {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	active, _ := Of(d.mu.versions, operator.VersionActive)
-	return active.SchemaVersion == d.cfg.SchemaVersion
+	return active
 }
 
 // Degraded is runner.Runner.Degraded for the active version. It is false if this process does not update that version.

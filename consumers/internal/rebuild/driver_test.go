@@ -166,10 +166,9 @@ func (o *logBuffer) String() string {
 
 func (f *fixture) startProcess() *process { return f.startProcessWith(projections(f.t)...) }
 
-// startProcessWith starts a process with the given projections.
-func (f *fixture) startProcessWith(projections ...readmodel.Projection) *process {
+// newProcess returns a process with the given projections, which does not run yet.
+func (f *fixture) newProcess(store *postgres.Store, projections ...readmodel.Projection) *process {
 	f.t.Helper()
-	store := f.connect()
 	client, err := kgo.NewClient(f.log.Client()...)
 	if err != nil {
 		f.t.Fatal(err)
@@ -178,9 +177,6 @@ func (f *fixture) startProcessWith(projections ...readmodel.Projection) *process
 	f.t.Cleanup(client.Close)
 	p := &process{drivers: map[string]*rebuild.Driver{}}
 	shared := runner.NewFeed(f.log.Client(), slog.New(slog.NewTextHandler(&p.log, nil)))
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() { _ = store.Run(ctx) })
 	for _, projection := range projections {
 		versions, err := store.Versions(projection.Model)
 		if err != nil {
@@ -214,6 +210,20 @@ func (f *fixture) startProcessWith(projections ...readmodel.Projection) *process
 		}
 
 		p.drivers[projection.Model.Name()] = d
+	}
+
+	return p
+}
+
+// startProcessWith starts a process with the given projections.
+func (f *fixture) startProcessWith(projections ...readmodel.Projection) *process {
+	f.t.Helper()
+	store := f.connect()
+	p := f.newProcess(store, projections...)
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = store.Run(ctx) })
+	for _, d := range p.drivers {
 		wg.Go(func() {
 			if err := d.Run(ctx); err != nil {
 				f.t.Error(err)
@@ -696,7 +706,7 @@ const markLater = `UPDATE states SET state = state || '{"cancelReason": "later"}
 
 // A program with a later schema version starts beside the old one. Readers see the old rows, which the old program
 // keeps up to date, until the new ones are complete. The old program then stops, and Ready returns the command for
-// returning to it, which the test runs.
+// returning to it. An operator's rebuild returns to it, too.
 func TestNewReleaseBuildsItsSchemaVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -722,15 +732,14 @@ func TestNewReleaseBuildsItsSchemaVersion(t *testing.T) {
 
 	poll.Until(t, "the old program has noticed", func() bool {
 		ok, why := before.drivers["orders"].Ready()
-		return !ok && contains(why, "later release") && contains(why, "rebuild orders") &&
+		return !ok && contains(why, "another release") && contains(why, "cqrsflow migrate") &&
 			len(before.drivers["orders"].Runners()) == 0
 	})
 	f.sell(5)
 	f.awaitTotals("fed by the new program")
 	outdated := f.startProcess()
 	poll.Until(t, "an old release logs the fix at its start", func() bool {
-		return contains(outdated.log.String(), "this release is older than the read model") &&
-			contains(outdated.log.String(), "rebuild orders")
+		return contains(outdated.log.String(), "cqrsflow migrate")
 	})
 	outdated.stop()
 
@@ -759,36 +768,6 @@ func TestALostRequestForAVersionIsRepeated(t *testing.T) {
 	after.awaitReady(t)
 	f.awaitTotals("after the switch")
 	require.Contains(t, after.log.String(), "has been requested again")
-}
-
-// After a rollback, the old program has requested a version. It is replaced by the new program before it can finish.
-func TestNewReleaseCancelsTheRebuildOfAnOldRelease(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	ctx := t.Context()
-	cfg := postgres.Config{URL: f.url}
-	model := projections(t)[0].Model
-	later := projections(t)[0]
-	later.Model = laterModel{model.(lists.Model)}
-	require.NoError(t, postgres.Migrate(ctx, cfg, later.Model))
-	running := f.startProcessWith(later)
-	running.awaitReady(t)
-	running.stop()
-
-	store, err := postgres.Open(ctx, cfg)
-	require.NoError(t, err)
-	defer store.Close()
-	ofOldRelease, err := store.Versions(model)
-	require.NoError(t, err)
-	_, began, err := ofOldRelease.Begin(ctx)
-	require.NoError(t, err)
-	require.True(t, began)
-
-	require.NoError(t, postgres.Migrate(ctx, cfg, later.Model))
-	versions, err := ofOldRelease.Versions(ctx)
-	require.NoError(t, err)
-	_, isBuilding := rebuild.Of(versions, operator.VersionBuilding)
-	require.False(t, isBuilding)
 }
 
 // Queries for positions and for dead-lettered streams use the new version after a switch.

@@ -38,6 +38,14 @@ func (x *indexer) run(ctx context.Context) {
 }
 
 func (x *indexer) indexIfCaughtUp(ctx context.Context) (isIndexed bool, err error) {
+	// A search index that Build has filled need not reach the log's end again, because the switch compares it with the
+	// active version. It may not be able to: a process of the previous release can hold up its list until the switch.
+	if external, ok := x.driver.cfg.Store.(External); ok && x.driver.activeRunner() != x.running {
+		if isIndexed, err := external.IsIndexed(ctx, x.version); err != nil || isIndexed {
+			return isIndexed, err
+		}
+	}
+
 	if ready, _ := x.running.Ready(); !ready {
 		return false, nil
 	}

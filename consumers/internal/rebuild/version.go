@@ -3,6 +3,7 @@ package rebuild
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
@@ -39,6 +40,19 @@ func Of(versions []Version, s operator.VersionState) (Version, bool) {
 	return Version{}, false
 }
 
+// NeedsRequest reports whether a process with a schema version requests a new version by itself. That is the case only
+// if its release is later than those of the active version and of the version that is being built, and has never had a
+// version that still exists.
+//
+// A retired version shows that somebody has decided against the release, as in a rollback. If a process of that release
+// requested another version, it would undo the decision. Only Store.Claim and the requests of operators can do that.
+func NeedsRequest(versions []Version, schemaVersion int) bool {
+	return !slices.ContainsFunc(versions, func(v Version) bool {
+		isUpdated := v.State == operator.VersionActive || v.State == operator.VersionBuilding
+		return v.SchemaVersion == schemaVersion || (isUpdated && v.SchemaVersion > schemaVersion)
+	})
+}
+
 // Checkpoint is how far a version has processed a partition, according to its store.
 type Checkpoint struct {
 	Aggregate string
@@ -58,14 +72,18 @@ var ErrGone = fmt.Errorf("%w: the versions of the read model are gone", event.Er
 // Errors wrap event.ErrUnavailable if retrying may help.
 type Store interface {
 	// Restore creates the missing parts of the record of versions and of the active version's tables or indexes, which
-	// are then filled from the log's start. If the active version has an earlier schema version than this code, Restore
-	// requests a new version. It may be called at any time, also concurrently by several processes.
+	// are then filled from the log's start. It also requests a new version if NeedsRequest returns true. It may be
+	// called at any time, also concurrently by several processes.
 	Restore(ctx context.Context) error
 	// Versions returns the versions, oldest first. The error wraps ErrGone if there is no record of them.
 	Versions(ctx context.Context) ([]Version, error)
 	// Begin requests a new version with this code's schema version, and drops the retired versions. If a version is
 	// already being built, Begin returns that version and false.
 	Begin(ctx context.Context) (v Version, began bool, err error)
+	// Claim decides that this code's release is deployed next, whether it is later or earlier than that of the active
+	// version. It ends the build of another release. Unless the active version has this code's schema version, it
+	// continues a retired version with that schema version or requests a new one, and retries its new dead letters.
+	Claim(ctx context.Context) error
 	// Rollback requests a switch back to the version that the active version has replaced. That version is in the state
 	// Building until it has caught up. The error wraps event.ErrNotFound if there is no such version. It wraps
 	// event.ErrInvalid if the version's schema version differs from this code's, or if a new version is being built.
@@ -87,6 +105,12 @@ type Store interface {
 	MarkFilled(ctx context.Context, version int, targets []runner.End) error
 	// Checkpoints returns how far a version has processed its partitions.
 	Checkpoints(ctx context.Context, version int) ([]Checkpoint, error)
+	// CheckDeadLetters returns an error if the version that is being built has dead letters that the active version
+	// lacks. The error wraps event.ErrUnavailable if all of them are about to be retried.
+	CheckDeadLetters(ctx context.Context) error
+	// CheckViews returns the error that a switch to a prepared version would have because of somebody's database
+	// objects. It changes nothing, but blocks readers for a moment.
+	CheckViews(ctx context.Context, version int) error
 	// Switch makes the version that is being built the active version if it has caught up, and reports whether it is
 	// active now. ends returns the log's ends. Switch may be called concurrently by several processes. It fails
 	// while the version has dead letters that the active version lacks.
@@ -98,6 +122,8 @@ type External interface {
 	Store
 	// Maintain compares that server with the record, and corrects either. The driver calls it before each poll.
 	Maintain(ctx context.Context) error
+	// IsIndexed reports whether Index has succeeded for a version, in any process.
+	IsIndexed(ctx context.Context, version int) (bool, error)
 }
 
 // Ends returns where the partitions of a projection's topics begin and end.

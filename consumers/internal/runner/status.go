@@ -61,6 +61,8 @@ type PartitionStatus struct {
 	FailingSince time.Time
 	// Unavailable reports whether the sink's last failure was caused by an unavailable server.
 	Unavailable bool
+	// Hanging reports that the sink has not failed, but has been busy with one batch since FailingSince.
+	Hanging bool
 	// Backlog describes the waiting events of a subscriber.
 	Backlog Backlog
 	// Problem is the reason why the partition does not advance, or "".
@@ -139,6 +141,7 @@ func (w *worker) status() PartitionStatus {
 		status.State = Retrying
 		status.FailingSince = applying.since
 		status.Unavailable = false
+		status.Hanging = true
 		status.Reason = applying.reason
 	}
 

@@ -147,7 +147,7 @@ func findLowerVersion(own *release, recorded map[string]*release) []string {
 	}
 
 	const format = "the aggregate %s has %s %d, but a release with %d has run; if its list was rebuilt, the list " +
-		"and its deadlines stand still until you run `cqrsflow projection rebuild` with this release"
+		"and its deadlines stand still, unless you have run `cqrsflow migrate` with this release"
 	switch {
 	case highest > own.Version:
 		return []string{fmt.Sprintf(format, own.Aggregate, "decider.Version", own.Version, highest)}

@@ -110,7 +110,10 @@ func newEmptySystem(t *testing.T) *system {
 func (s *system) appendEvent(eventType string) { s.appendEventTo("", eventType) }
 
 // appendEventTo is like appendEvent for an account in a boundary.
-func (s *system) appendEventTo(boundary, eventType string) {
+func (s *system) appendEventTo(boundary, eventType string) { s.appendData(boundary, eventType, nil) }
+
+// appendData is like appendEventTo for an event with a body.
+func (s *system) appendData(boundary, eventType string, data []byte) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.TransactionalID("test"))
 	require.NoError(s.t, err)
 	defer client.Close()
@@ -120,6 +123,7 @@ func (s *system) appendEventTo(boundary, eventType string) {
 		Time: time.Now(), RecordedTime: time.Now(), ContentType: record.Protobuf, LastOfCommand: true,
 	}
 	envelope.Boundary = boundary
+	envelope.Data = data
 	topic := topology.TopicsOf("", envelope.Address().Log()).Events
 	require.NoError(s.t, client.BeginTransaction())
 	require.NoError(s.t,

@@ -15,6 +15,9 @@
 //     (status.go), reads the rows of the events' streams and the rows that refer to these streams (rows.go), and sends
 //     a document or a tombstone for each row (row_writer.go).
 //
+// An index reads the versions of the lists that belong to its own release, even if they are not active yet. So a new
+// release can fill its lists and its indexes before it is deployed.
+//
 // Two invariants make that safe:
 //
 //   - A document's external version grows with every change, and no document is ever deleted. So it is harmless to

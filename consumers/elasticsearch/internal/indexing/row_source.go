@@ -24,7 +24,7 @@ type rowSource struct {
 // write implements source.
 func (s rowSource) write(ctx context.Context, current status, batch *readmodel.Batch) error {
 	if current.hasDeadLetteredRows() {
-		if err := s.rejectStale(ctx, batch); err != nil {
+		if err := s.rejectStale(ctx, current, batch); err != nil {
 			return err
 		}
 	}
@@ -65,7 +65,12 @@ func (s rowSource) markRetries(ctx context.Context, letters []readmodel.DeadLett
 		return nil
 	}
 
-	staleRows, err := s.deadLetteredRows(ctx, waiting)
+	current, err := s.index.readStatus(ctx, s.db, s.version)
+	if err != nil {
+		return err
+	}
+
+	staleRows, err := s.deadLetteredRows(ctx, current, waiting)
 	for i := range letters {
 		_, stillStale := staleRows[letters[i].Stream]
 		if !stillStale && letters[i].IsDependent {
@@ -94,13 +99,13 @@ func (s rowSource) markChanged(letters []readmodel.DeadLetter) {
 }
 
 // rejectStale rejects the events that a list has dead-lettered, because the rows do not include these events.
-func (s rowSource) rejectStale(ctx context.Context, batch *readmodel.Batch) error {
+func (s rowSource) rejectStale(ctx context.Context, current status, batch *readmodel.Batch) error {
 	ids := make([]string, len(batch.Events))
 	for i := range batch.Events {
 		ids[i] = string(batch.Events[i].Key())
 	}
 
-	staleFrom, err := s.deadLetteredRows(ctx, ids)
+	staleFrom, err := s.deadLetteredRows(ctx, current, ids)
 	if err != nil {
 		return err
 	}
@@ -117,13 +122,22 @@ func (s rowSource) rejectStale(ctx context.Context, batch *readmodel.Batch) erro
 }
 
 // deadLetteredRows returns the streams that a list has dead-lettered, each with the offset of its first dead letter.
-func (s rowSource) deadLetteredRows(ctx context.Context, streams []string) (map[event.StreamKey]int64, error) {
+func (s rowSource) deadLetteredRows(
+	ctx context.Context, current status, streams []string,
+) (map[event.StreamKey]int64, error) {
+	var lists []string
+	var versions []int
+	for name, list := range current.lists {
+		lists = append(lists, name)
+		versions = append(versions, list.number)
+	}
+
 	offsets := map[event.StreamKey]int64{}
-	rows, _ := s.db.Query(ctx, `SELECT k.stream, min(k."offset") FROM {meta}.dead_letters k
-		JOIN {meta}.consumers p ON p.consumer = k.consumer AND p.active_version = k.version
-		WHERE k.consumer = ANY($1) AND k.aggregate = $2 AND k.source = 'events' AND k.partition = $3
-			AND k.stream = ANY($4) GROUP BY k.stream`,
-		s.index.Sources(), s.partition.Aggregate, s.partition.Number, streams)
+	rows, _ := s.db.Query(ctx, `SELECT stream, min("offset") FROM {meta}.dead_letters
+		WHERE (consumer, version) IN (SELECT * FROM unnest($1::text[], $2::integer[]))
+			AND aggregate = $3 AND source = 'events' AND partition = $4 AND stream = ANY($5)
+		GROUP BY stream`,
+		lists, versions, s.partition.Aggregate, s.partition.Number, streams)
 	var stream event.StreamKey
 	var from int64
 	_, err := pgx.ForEachRow(rows, []any{&stream, &from}, func() error {

@@ -25,7 +25,8 @@ type status struct {
 	isFilled bool
 	refused  refusedBatch
 	own      versionStatus
-	// lists contains the active version of each list, by name.
+	// lists contains a version of each list, by name. That is the active version, unless that one belongs to another
+	// release, and the status is read for writing an index from the version that this release is building.
 	lists map[string]versionStatus
 }
 
@@ -41,7 +42,8 @@ type refusedBatch struct {
 // versionStatus is the state of a version of a read model.
 type versionStatus struct {
 	number, schemaVersion int
-	// building is the number of the read model's version that is being built, or 0.
+	isActive bool
+	// building is the number of the read model's version with the same schema version that is being built, or 0.
 	building       int
 	hasDeadLetters bool
 	checkpoints    []checkpoint
@@ -85,16 +87,19 @@ func (v versionStatus) positions() (applied []event.Position) {
 // activeVersion stands for the number of the version that readers see.
 const activeVersion = 0
 
-// statusSQL selects a row for each list and one for the index. The tables of earlier releases lack the column refused.
+// statusSQL selects the version of the index, and the active and the new versions of its lists. Active versions come
+// first. The tables of earlier releases lack the column refused.
 const statusSQL = `SELECT now(), d.suffix, d.uuid, d.filled,
-		coalesce(to_jsonb(d)->>'refused', '{}')::jsonb, v.consumer, v.version, v.schema_version,
-		coalesce((SELECT version FROM {meta}.versions WHERE consumer = v.consumer AND state = 'building'), 0),
+		coalesce(to_jsonb(d)->>'refused', '{}')::jsonb, v.consumer, v.version, v.schema_version, v.state = 'active',
+		coalesce((SELECT version FROM {meta}.versions
+			WHERE consumer = v.consumer AND state = 'building' AND schema_version = v.schema_version), 0),
 		EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = v.consumer AND version = v.version),
 		ARRAY(SELECT (aggregate, partition, topic_id, next_offset, command_offset, updated_at) FROM {meta}.checkpoints
 			WHERE consumer = v.consumer AND version = v.version AND source = 'events')
 	FROM %s d, {meta}.versions v
-	WHERE v.consumer = ANY($1) AND v.state = 'active'
-		OR v.consumer = $2 AND (v.version = $3 OR $3 = 0 AND v.state = 'active')`
+	WHERE v.consumer = ANY($1) AND (v.state = 'active' OR v.state = 'building' AND $3 <> 0)
+		OR v.consumer = $2 AND (v.version = $3 OR $3 = 0 AND v.state = 'active')
+	ORDER BY v.state <> 'active'`
 
 // table returns the quoted name of the table or view that records a version's index.
 func (x Index) table(db pg.DB, version int) string {
@@ -114,19 +119,28 @@ func (x Index) queueStatus(statements *pgx.Batch, db pg.DB, version int, result 
 		var v versionStatus
 		targets := []any{
 			&result.now, &suffix, &result.identity, &result.isFilled, &result.refused,
-			&consumer, &v.number, &v.schemaVersion, &v.building, &v.hasDeadLetters, &v.checkpoints,
+			&consumer, &v.number, &v.schemaVersion, &v.isActive, &v.building, &v.hasDeadLetters, &v.checkpoints,
 		}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
-			if consumer == x.Name() {
+			switch {
+			case consumer == x.Name():
 				result.name = x.indexName(suffix)
 				result.own = v
-			} else {
+			case v.isActive, x.canRead(consumer, v) && !x.canRead(consumer, result.lists[consumer]):
 				result.lists[consumer] = v
 			}
 
 			return nil
 		})
 		return err
+	})
+}
+
+// canRead reports whether a version of one of the index's lists belongs to this release. The rows of another release
+// may have other fields, or other values.
+func (x Index) canRead(name string, version versionStatus) bool {
+	return slices.ContainsFunc(x.lists(), func(list *listing.List) bool {
+		return list.Name() == name && list.SchemaVersion() == version.schemaVersion
 	})
 }
 
@@ -161,11 +175,10 @@ func (x Index) storeError(ctx context.Context, action string, err error) error {
 func (x Index) checkListsReady(current status, batch *readmodel.Batch) error {
 	for _, list := range x.lists() {
 		rows := current.lists[list.Name()]
-		// A custom index decodes the states, which only the release that has written them can do.
-		isReadable := rows.schemaVersion == list.SchemaVersion() ||
-			(x.Custom == nil && rows.schemaVersion > list.SchemaVersion())
-		isBeingReplaced := rows.building != 0 && current.own.building == current.own.number
-		if len(batch.Events) > 0 && (!isReadable || isBeingReplaced) {
+		// After a rebuild with the same schema version, a new index would have to be filled again.
+		isBeingReplaced := rows.building != 0 && rows.building != rows.number &&
+			current.own.building == current.own.number
+		if len(batch.Events) > 0 && (!x.canRead(list.Name(), rows) || isBeingReplaced) {
 			return fmt.Errorf("%w until the list %s has been rebuilt", runner.ErrHeld, list.Name())
 		}
 

@@ -61,6 +61,10 @@ func TestIndexWaitsForEachOfItsLists(t *testing.T) {
 
 	require.NoError(t, check(func(_, _, _ *versionStatus) {}))
 	require.NoError(t, check(func(_, joined, _ *versionStatus) { joined.building = 2 }), "the active version continues")
+	require.NoError(t, check(func(_, joined, index *versionStatus) {
+		joined.building = joined.number
+		index.building = index.number
+	}), "a new index reads the new version of its release")
 	require.NoError(t, check(func(own, _, _ *versionStatus) {
 		own.checkpoints = []checkpoint{{Log: "order", Next: 9, Command: 0}}
 	}), "the commands topic has been recreated")

@@ -121,6 +121,29 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 	return v.index.update(ctx, v.db, version, current.name, "filled = true")
 }
 
+// IsIndexed implements rebuild.External.
+func (v *Versions) IsIndexed(ctx context.Context, version int) (bool, error) {
+	current, err := v.index.readStatus(ctx, v.db, version)
+	return current.isFilled, err
+}
+
+// Switch implements rebuild.Store. An index becomes active only after the lists of its release, because a list can still
+// be held back, for example by dead letters. Searches would then find documents of rows that no reader has accepted.
+func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (bool, error) {
+	current, err := v.index.readStatus(ctx, v.db, version)
+	if err != nil {
+		return false, err
+	}
+
+	for name, list := range current.lists {
+		if !list.isActive || !v.index.canRead(name, list) {
+			return false, nil
+		}
+	}
+
+	return v.recorded.Switch(ctx, version, ends)
+}
+
 // awaitSource waits until a version has caught up with the lists or, in an index of events, with the log.
 func (v *Versions) awaitSource(ctx context.Context, current status) error {
 	if v.index.events() == nil {
@@ -266,6 +289,9 @@ func (v *Versions) sweep(ctx context.Context, current []rebuild.Version) {
 	var used []string
 	for _, version := range versions {
 		stored, err := v.index.readStatus(ctx, v.db, version.Number)
+		if version.State == operator.VersionRetired && pg.IsMissing(pg.SQLState(err)) {
+			continue // It was abandoned before it had an index.
+		}
 		if err != nil {
 			return // a version is being created or dropped, and the next call tries again
 		}

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/progress"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+type migrateCmd struct {
+	NoTopics bool                `name:"no-topics" help:"Do not create or change topics, because they are managed elsewhere."`
+	Settings subcommand.Settings `embed:""`
+}
+
+func newMigrateCmd(prog *program.Program) migrateCmd {
+	return migrateCmd{Settings: allSettings(prog, "embedded", "Operator")}
+}
+
+func (c *migrateCmd) Run(env *subcommand.Env) error {
+	settings, err := c.Settings.Load(env, standardDefaults)
+	if err != nil {
+		return err
+	}
+
+	settings.Roles.Roles = []string{config.RoleProject} // so that the secrets of other roles are not required
+	application, err := app.New(env.Program, settings, app.Options{
+		Standalone: true,
+		Logger:     newLogger(settings, env.Renaming(env.Stderr), progress.IsTerminal(env.Stderr)),
+	})
+	if err != nil {
+		return subcommand.UsageError{Err: err}
+	}
+
+	err = application.Migrate(env.Ctx, c.NoTopics)
+	if env.Ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		fmt.Fprintf(env.Stderr, "%s: stopped; readers are not affected, and the next migrate continues\n", env.Name())
+		return subcommand.Failed{}
+	}
+	if err != nil {
+		return err
+	}
+
+	fmt.Fprintln(env.Stdout, "This release can be deployed. Its processes switch readers to its read models.")
+	return nil
+}
