@@ -129,7 +129,7 @@ func (a *App) Run(ctx context.Context) error { return wire.OneCategory(app.Of(a)
 // long as a rebuild. If ctx ends first, the next call continues.
 //
 // Call Migrate instead of Run, in a separate step before you replace the running processes. It needs an external Kafka
-// and PostgreSQL, and ignores Config.Roles. After an error, the previous release is not affected, and this release must
+// and PostgreSQL, and ignores Config.Roles. After an error, the previous release keeps working, and this release must
 // not be deployed. Errors wrap [event.ErrConfig] if the release cannot read the log, or has a wrong definition.
 func (a *App) Migrate(ctx context.Context) error {
 	const skipsTopics = false

@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -14,19 +16,33 @@ import (
 func (g *Groups) Build(ctx context.Context) error {
 	var drivers []*rebuild.Driver
 	for _, consumer := range g.Versioned() {
-		if consumer.Kind().IsReadModel() {
+		// The optional projections send replies, which are effects.
+		if consumer.Kind() == consumerinfo.Index || (consumer.Kind().IsReadModel() && !consumer.IsOptional) {
 			drivers = append(drivers, consumer.Driver)
 		}
 	}
 
-	// An index cannot advance while one of its lists is paused.
-	sources := map[string][]string{}
-	for _, definition := range g.enabled() {
-		if index, ok := definition.Model.(readmodel.SearchIndex); ok {
-			sources[index.Name()] = index.Sources()
-		}
+	return rebuild.Build(ctx, drivers, g.isBuildPaused)
+}
+
+// isBuildPaused reports whether a pause keeps a read model from being built. It returns an error if the new processes
+// would wait for that read model nevertheless.
+func (g *Groups) isBuildPaused(name string) (bool, error) {
+	if g.IsPaused(name) {
+		return true, nil
 	}
 
-	isPaused := func(name string) bool { return g.IsPaused(name) || slices.ContainsFunc(sources[name], g.IsPaused) }
-	return rebuild.Build(ctx, drivers, isPaused)
+	definitions := g.enabled()
+	definition := definitions[slices.IndexFunc(definitions, func(d Definition) bool { return d.Model.Name() == name })]
+	index, isIndex := definition.Model.(readmodel.SearchIndex)
+	if !isIndex {
+		return false, nil
+	}
+
+	paused := slices.IndexFunc(index.Sources(), g.IsPaused)
+	if paused < 0 || definition.IsOptional {
+		return paused >= 0, nil
+	}
+
+	return false, fmt.Errorf("its list %s is paused: resume the list, or pause the index, too", index.Sources()[paused])
 }

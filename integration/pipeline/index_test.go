@@ -3,6 +3,7 @@
 package pipeline
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -207,12 +209,24 @@ func TestMigrateBuildsIndexesBeforeTheDeployment(t *testing.T) {
 
 	// A paused list stands for one that a process of the previous release holds up, at an event that it cannot read.
 	migrate("LIST_VERSION=1", "STAYS_VERSION=2")
+	s.book(t, "b", "bea", 7) // The new index must apply this event, although the next one is in the same batch.
+	poll.Eventually(t, harness.Timeout, "the active index has the booking", func() error {
+		if stays, err := s.stays(t); err != nil || len(stays) != 2 {
+			return fmt.Errorf("the documents are %v: %w", stays, err)
+		}
+
+		return nil
+	})
 	s.Must(t, "consumer", "pause", "bookings", "--reason", "it is held up")
-	s.book(t, "b", "bea", 7)
+	for _, id := range []string{"c", "d", "e", "f"} {
+		s.book(t, id, "bea", 7)
+	}
+
+	assert.Contains(t, s.CLI(t, "migrate").Stderr, "its list bookings is paused")
 	replaceProcess()
 	assert.Greater(t, s.activeVersions(t)["stays"], first["stays"])
 	s.Must(t, "consumer", "resume", "bookings")
-	assert.Len(t, s.awaitAgreement(t), 2)
+	assert.Len(t, s.awaitAgreement(t), 6)
 }
 
 // The full suite has 100,000 referrers. The limit is that of the chart.

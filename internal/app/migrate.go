@@ -88,7 +88,11 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 		return err
 	}
 
-	return groups.Build(ctx)
+	if err := groups.Build(ctx); err != nil {
+		return err
+	}
+
+	return retryStep(ctx, env, checkReadable) // The running release has written further events meanwhile.
 }
 
 // applyTopology does what `cqrsflow topology apply` does. verifyLog then reports the problems that remain.

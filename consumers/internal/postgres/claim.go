@@ -89,7 +89,7 @@ func (v *Versions) continueOrBegin(ctx context.Context, tx pgx.Tx, versions []re
 		return v.setState(ctx, tx, retired.Number, operator.VersionBuilding)
 	}
 
-	_, err := v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), operator.VersionBuilding)
+	_, err := v.store.request(ctx, tx, v.model, versions)
 	return err
 }
 

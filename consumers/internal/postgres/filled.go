@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // announceReset makes readers discard what they know about the read models, when the transaction commits. The payload
@@ -17,7 +18,9 @@ const announceReset = `pg_notify('` + Channel + `', 'reset')`
 func (v *Versions) MarkFilled(ctx context.Context, version int, targets []runner.End) error {
 	err := pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
 		// The lock excludes markEmpty, so the checkpoints cannot be deleted between the check and the mark.
-		if _, err := v.store.lock(ctx, tx, v.model, dropTimeout); err != nil {
+		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		active, _ := rebuild.Of(versions, operator.VersionActive)
+		if err != nil || active.Number != version || active.IsFilled {
 			return err
 		}
 
@@ -26,10 +29,13 @@ func (v *Versions) MarkFilled(ctx context.Context, version int, targets []runner
 			return err
 		}
 
-		_, err = tx.Exec(ctx, v.store.SQL(`UPDATE {meta}.consumers SET filled_version = $2
-			WHERE consumer = $1 AND active_version = $2 AND filled_version <> $2 RETURNING `+announceReset),
-			v.model.Name(), version)
-		return err
+		_, err = tx.Exec(ctx, v.store.SQL(`UPDATE {meta}.consumers SET filled_version = $2, withdrawn = false
+			WHERE consumer = $1 RETURNING `+announceReset), v.model.Name(), version)
+		if err != nil || !active.IsWithdrawn {
+			return err
+		}
+
+		return v.store.createViewsWithRetry(ctx, tx, v.model, version)
 	})
 	return v.wrapError("record the first catch-up", err)
 }

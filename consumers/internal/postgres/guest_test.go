@@ -187,10 +187,18 @@ func TestRemovedReadModel(t *testing.T) {
 		t.Errorf("got the other versions %+v, %v, want [{words 1 active true false false}]", others, err)
 	}
 
-	if err := versions(t, store, words{}).Restore(t.Context()); err != nil ||
-		count(t, store, "SELECT count(*) FROM report") != 1 {
-		t.Errorf("restoring the read model returned %v, want no error and 1 row", err)
-	}
+	// The rows are stale, and may have been erased meanwhile, so readers see them only after the next events.
+	returned := versions(t, store, words{})
+	ends, err := upTo(6)(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, returned.Restore(t.Context()))
+	require.NoError(t, returned.MarkFilled(t.Context(), 1, ends))
+	_, err = store.Pool().Exec(t.Context(), "SELECT FROM report")
+	require.ErrorContains(t, err, "removed from the program")
+
+	apply(t, session(t, sink), batch(5, 6, wordEvent("a", 2, "two")))
+	require.NoError(t, returned.MarkFilled(t.Context(), 1, ends))
+	require.EqualValues(t, 2, count(t, store, "SELECT count(*) FROM report"))
 
 	if err := store.Remove(t.Context(), "words"); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "public.report") {

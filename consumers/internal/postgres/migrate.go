@@ -197,8 +197,7 @@ func (s catalog) register(
 			}
 		}
 
-		_, err = s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), operator.VersionBuilding)
-		if err != nil {
+		if _, err := s.request(ctx, tx, model, versions); err != nil {
 			return err
 		}
 
@@ -208,8 +207,8 @@ func (s catalog) register(
 	return versions, err
 }
 
-// publish creates or replaces the views of the active version. It does nothing unless the tables have changed, a view
-// is missing or outdated, or Store.Withdraw has disabled the views.
+// publish creates or replaces the views of the active version. It does nothing unless the tables have changed, or a
+// view is missing or outdated. The views that Store.Withdraw has disabled stay so until Versions.MarkFilled.
 func (s catalog) publish(
 	ctx context.Context,
 	conn *pgx.Conn,
@@ -218,23 +217,22 @@ func (s catalog) publish(
 	tablesChanged bool,
 ) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		// A withdrawn read model has missed events, so it does not count as filled until it has caught up again.
-		restored, err := tx.Exec(ctx, s.SQL(`UPDATE {meta}.consumers SET withdrawn = false, filled_version = 0
-			WHERE consumer = $1 AND withdrawn RETURNING `+announceReset), model.Name())
+		missing, err := s.missingViews(ctx, tx, model)
 		if err != nil {
 			return err
 		}
 
-		if !tablesChanged && restored.RowsAffected() == 0 {
-			missing, err := s.missingViews(ctx, tx, model)
-			if err != nil {
-				return err
-			}
+		outdated, err := s.outdatedViews(ctx, tx, model, version)
+		if err != nil {
+			return err
+		}
 
-			outdated, err := s.outdatedViews(ctx, tx, model, version)
-			if err != nil || (!missing && !outdated) {
-				return err
-			}
+		var isWithdrawn bool
+		err = tx.QueryRow(ctx, s.SQL(`SELECT withdrawn FROM {meta}.consumers WHERE consumer = $1`), model.Name()).
+			Scan(&isWithdrawn)
+		needsViews := missing || (!isWithdrawn && (tablesChanged || outdated))
+		if err != nil || !needsViews {
+			return err
 		}
 
 		return s.createViewsWithRetry(ctx, tx, model, version)

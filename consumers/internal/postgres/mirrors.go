@@ -49,16 +49,58 @@ func (s catalog) checkSameSources(ctx context.Context, conn *pgx.Conn, model rea
 	}
 }
 
+// lockMirrors locks the search indexes of which any version mirrors a read model, and returns their names.
+//
+// Two sources of a mirror can change at the same time. The lock needs its own statement, because a statement that has
+// waited for a lock does not see the versions that the other transaction has committed.
+func (s catalog) lockMirrors(ctx context.Context, tx pgx.Tx, source string) ([]string, error) {
+	rows, _ := tx.Query(ctx, s.SQL(`SELECT consumer FROM {meta}.consumers
+		WHERE consumer IN (SELECT consumer FROM {meta}.versions WHERE $1 = ANY(sources))
+		ORDER BY consumer FOR UPDATE`), source)
+	return pgx.CollectRows(rows, pgx.RowTo[string])
+}
+
+// dropInactiveMirrors drops the versions of search indexes that have read a read model, except the active ones. It is
+// called when the read model begins again with another schema version. Its former attempt may have been cancelled
+// because of wrong rows, and an index that continued would keep their documents.
+func (s catalog) dropInactiveMirrors(ctx context.Context, tx pgx.Tx, source string) error {
+	mirrors, err := s.lockMirrors(ctx, tx, source)
+	if err != nil {
+		return err
+	}
+
+	type mirrorVersion struct {
+		Mirror  string
+		Version int
+	}
+	rows, _ := tx.Query(ctx, s.SQL(`SELECT consumer, version FROM {meta}.versions
+		WHERE consumer = ANY($1) AND $2 = ANY(sources) AND state <> 'active'`), mirrors, source)
+	inactive, err := pgx.CollectRows(rows, pgx.RowToStructByPos[mirrorVersion])
+	if err != nil {
+		return err
+	}
+
+	for _, version := range inactive {
+		if err := s.drop(ctx, tx, version.Mirror, version.Version); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
 // renewMirrors requests a new version of each search index that mirrors this read model, after a rebuild with the same
 // schema version. The rebuild may have corrected rows without changing their versions.
 func (v *Versions) renewMirrors(ctx context.Context, tx pgx.Tx, newVersion int) error {
-	// Two sources of a mirror can switch at the same time. The lock needs its own statement, because a statement that
-	// has waited for a lock does not see the versions that the other switch has committed.
-	rows, _ := tx.Query(ctx, v.store.SQL(`SELECT consumer FROM {meta}.consumers
-		WHERE consumer IN (SELECT consumer FROM {meta}.versions WHERE $1 = ANY(sources) AND state <> 'retired')
-		ORDER BY consumer FOR UPDATE`), v.model.Name())
-	mirrors, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	mirrors, err := v.store.lockMirrors(ctx, tx, v.model.Name())
 	if err != nil {
+		return err
+	}
+
+	// An index whose join was removed reads this read model only in its retired versions.
+	rows, _ := tx.Query(ctx, v.store.SQL(`SELECT DISTINCT consumer FROM {meta}.versions
+		WHERE consumer = ANY($1) AND $2 = ANY(sources) AND state <> 'retired'`), mirrors, v.model.Name())
+	if mirrors, err = pgx.CollectRows(rows, pgx.RowTo[string]); err != nil {
 		return err
 	}
 

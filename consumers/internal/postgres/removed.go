@@ -38,7 +38,7 @@ func (s *Store) OtherVersions(ctx context.Context, known []string) ([]StoredVers
 
 // Withdraw makes the views of a projection that is no longer updated fail with an explanatory error, instead of showing
 // stale rows. The projection's tables remain, as do the privileges on the views and any user-defined views that depend
-// on them. Starting an application that contains the projection restores the views.
+// on them. An application that contains the projection restores the views when the projection has caught up.
 func (s *Store) Withdraw(ctx context.Context, projection string) error {
 	return s.withViews(ctx, "withdraw", projection, func(tx pgx.Tx, views []view) error {
 		tag, err := tx.Exec(ctx,

@@ -75,7 +75,8 @@ func (s *Store) activateEmpty(ctx context.Context, tx pgx.Tx, model readmodel.Re
 	_, err = tx.Exec(ctx, s.SQL(`WITH switched AS (
 			UPDATE {meta}.versions SET switched_at = now() WHERE consumer = $1 AND version = $2
 		)
-		UPDATE {meta}.consumers SET active_version = $2 WHERE consumer = $1`), model.Name(), version.Number)
+		UPDATE {meta}.consumers SET active_version = $2, withdrawn = false WHERE consumer = $1`),
+		model.Name(), version.Number)
 	return version.Number, err
 }
 

@@ -151,7 +151,8 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersi
 			[]any{v.model.Name(), newVersion.Number},
 		},
 		{
-			`UPDATE {meta}.consumers SET active_version = $2, filled_version = $2 WHERE consumer = $1`,
+			`UPDATE {meta}.consumers SET active_version = $2, filled_version = $2, withdrawn = false
+				WHERE consumer = $1`,
 			[]any{v.model.Name(), newVersion.Number},
 		},
 	}

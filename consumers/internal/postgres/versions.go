@@ -35,12 +35,13 @@ func (s *Store) Versions(m readmodel.ReadModel) (*Versions, error) {
 }
 
 // versionColumns selects the fields of rebuild.Version. The last column, the storage ID, is the OID of the version's
-// schema. It is empty if Store.Withdraw has disabled the projection, if a required table is missing, or if the
-// version is active and a view is missing. An interrupted migration can leave tables without views.
+// schema. It is empty if a required table is missing, or if the version is active and a view is missing. An interrupted
+// migration can leave tables without views.
 const versionColumns = `version, schema_version, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
-	EXISTS (SELECT FROM {meta}.consumers p WHERE p.consumer = v.consumer AND filled_version = v.version),
-	CASE WHEN (SELECT withdrawn FROM {meta}.consumers p WHERE p.consumer = v.consumer)
-			OR EXISTS (SELECT FROM unnest($2::text[]) AS t
+	EXISTS (SELECT FROM {meta}.consumers p
+		WHERE p.consumer = v.consumer AND filled_version = v.version AND NOT withdrawn),
+	EXISTS (SELECT FROM {meta}.consumers p WHERE p.consumer = v.consumer AND active_version = v.version AND withdrawn),
+	CASE WHEN EXISTS (SELECT FROM unnest($2::text[]) AS t
 				WHERE to_regclass(format('%I.%I', $3 || '_v' || v.version, t)) IS NULL)
 			OR state = 'active' AND EXISTS (SELECT FROM unnest($4::text[]) AS name
 				WHERE to_regclass(format('%I.%I', $5::text, name)) IS NULL)
@@ -102,10 +103,24 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 		}
 
 		began = true
-		version, err = v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), operator.VersionBuilding)
+		version, err = v.store.request(ctx, tx, v.model, versions)
 		return err
 	})
 	return version, began && err == nil, err
+}
+
+// request requests a new version with the model's schema version. The projection's row must be locked, and no version
+// may be in the state Building.
+func (s catalog) request(
+	ctx context.Context, tx pgx.Tx, model readmodel.ReadModel, versions []rebuild.Version,
+) (rebuild.Version, error) {
+	if active, _ := rebuild.Of(versions, operator.VersionActive); active.SchemaVersion != model.SchemaVersion() {
+		if err := s.dropInactiveMirrors(ctx, tx, model.Name()); err != nil {
+			return rebuild.Version{}, err
+		}
+	}
+
+	return s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), operator.VersionBuilding)
 }
 
 // insertVersion records the request for a version. The projection's row must be locked.

@@ -29,11 +29,11 @@ const (
 // processes of the new release do that in Driver.Run. Call Build instead of Run.
 //
 // A read model is left out if its active version already belongs to the release and is filled, or while isPaused
-// returns true for its name.
+// returns true for its name. An error of isPaused ends the build.
 //
 // Build waits for unavailable servers until ctx ends. It fails as soon as it knows that a version could not become
 // active. The progress is stored, so the next call continues.
-func Build(ctx context.Context, drivers []*Driver, isPaused func(name string) bool) error {
+func Build(ctx context.Context, drivers []*Driver, isPaused func(name string) (bool, error)) error {
 	ctx, stop := context.WithCancel(ctx)
 	var builders []*builder
 	for _, d := range drivers {
@@ -76,7 +76,9 @@ func forAll(
 		case ctx.Err() != nil:
 			return false, ctx.Err()
 		case err != nil && !isTemporary(err):
-			return false, fmt.Errorf("build the read model %s: %w", b.Name(), err)
+			return false, fmt.Errorf("build the read model %s: %w\nReaders still see the active version. If you "+
+				"give up this deployment, run `cqrsflow projection cancel` for the versions that `cqrsflow projection "+
+				"list` shows as building", b.Name(), err)
 		}
 
 		b.logWait(ctx, err)
@@ -95,14 +97,15 @@ func isTemporary(err error) bool {
 	case errors.Is(err, event.ErrConfig):
 		return false
 	default:
-		return pg.IsUnreachable(err) || pg.IsTransient(pg.SQLState(err))
+		code := pg.SQLState(err)
+		return pg.IsUnreachable(err) || pg.IsTransient(code) || pg.IsRefused(code) || pg.IsConflict(code)
 	}
 }
 
 // builder is the state of Build for one read model.
 type builder struct {
 	*Driver
-	isPaused func(name string) bool
+	isPaused func(name string) (bool, error)
 
 	// hasClaimed is true once Store.Claim has succeeded. isNeeded is then false if there is nothing to build.
 	hasClaimed, isNeeded bool
@@ -115,6 +118,10 @@ type builder struct {
 	// isReady is true once a pass has been short.
 	isReady bool
 
+	// viewsError is the result of the last Store.CheckViews, at viewsCheckedAt.
+	viewsError     error
+	viewsCheckedAt time.Time
+
 	hasLoggedPause bool
 	lastWait       string
 	lastProgress   time.Time
@@ -126,7 +133,11 @@ func (b *builder) advance(ctx context.Context) (isReady bool, err error) {
 		return true, err
 	}
 
-	if b.isPaused(b.Name()) {
+	isPaused, err := b.isPaused(b.Name())
+	if err != nil {
+		return false, err
+	}
+	if isPaused {
 		b.pause()
 		return true, nil
 	}
@@ -175,7 +186,7 @@ func (b *builder) claim(ctx context.Context) error {
 // pause stops the runner.
 func (b *builder) pause() {
 	if !b.hasLoggedPause {
-		b.log.Warn("the read model or one of its lists is paused, so it is skipped; " +
+		b.log.Warn("the read model or its list is paused, so it is skipped; " +
 			"the new release builds it after `cqrsflow consumer resume`")
 	}
 
@@ -238,7 +249,14 @@ func (b *builder) checkViewsOf(ctx context.Context, version Version) error {
 		return nil
 	}
 
-	return b.cfg.Store.CheckViews(ctx, version.Number)
+	// A check that waits for a long query blocks other readers, so it is not repeated at once.
+	if b.viewsError != nil && time.Since(b.viewsCheckedAt) < progressInterval {
+		return b.viewsError
+	}
+
+	b.viewsError = b.cfg.Store.CheckViews(ctx, version.Number)
+	b.viewsCheckedAt = time.Now()
+	return b.viewsError
 }
 
 // checkFailures returns the reason why the version cannot be finished, if there is one.
@@ -252,7 +270,8 @@ func (b *builder) checkFailures(ctx context.Context, running *versionRunner) err
 	for _, partition := range running.Status().Partitions {
 		isFailing := !partition.FailingSince.IsZero() && !partition.Unavailable && !partition.Hanging
 		if partition.State == runner.Stopped || (isFailing && time.Since(partition.FailingSince) > maxFailingTime) {
-			return fmt.Errorf("version %d cannot get past %s: %s; deploy a release that can apply this event",
+			return fmt.Errorf("version %d cannot get past %s: %s\nDeploy a release that can apply this event. To fill "+
+				"the version from the start of the log instead, cancel it, and drop it if it is then retired",
 				b.version.Number, partition.Partition, partition.Reason)
 		}
 	}
@@ -297,29 +316,35 @@ func (b *builder) checkPass(ctx context.Context, running *versionRunner) error {
 	return nil
 }
 
-// hasFinishedPass reports whether the version has reached the targets of the pass. A new version need not overtake the
-// active version, because an index cannot get ahead of a list that the previous release holds up.
+// hasFinishedPass reports whether the version has reached the targets of the pass.
 func (b *builder) hasFinishedPass(ctx context.Context, running *versionRunner) (bool, error) {
 	targets, err := b.targets(ctx, b.passTargets)
+	if err == nil {
+		targets, err = b.limitEnds(ctx, b.version.Number, targets)
+	}
 	if err != nil {
 		return false, err
 	}
 
-	var ofActive []Checkpoint
 	if b.version.State == operator.VersionActive {
-		targets = ownedBy(running, targets)
-	} else if ofActive, err = b.cfg.Store.Checkpoints(ctx, b.activeVersion().Number); err != nil {
-		return false, err
+		owned := ownedBy(running, targets)
+		if isAlone := len(owned) == len(targets); isAlone && !running.isIndexed.Load() {
+			return false, nil
+		}
+		if len(owned) == 0 {
+			return true, nil
+		}
+
+		targets = owned
 	}
 
-	own, err := b.cfg.Store.Checkpoints(ctx, b.version.Number)
-	return len(targets) == 0 || CaughtUp(targets, ofActive, own, 0), err
+	return b.hasReached(ctx, b.version.Number, targets, 0)
 }
 
 // ownedBy returns the ends of the partitions that a runner owns.
 func ownedBy(running *versionRunner, ends []runner.End) []runner.End {
 	owned := running.Status().Partitions
-	return slices.DeleteFunc(ends, func(end runner.End) bool {
+	return slices.DeleteFunc(slices.Clone(ends), func(end runner.End) bool {
 		return !slices.ContainsFunc(owned, func(p runner.PartitionStatus) bool {
 			return p.Partition.Topic == end.Partition.Topic && p.Partition.Number == end.Partition.Number
 		})

@@ -42,10 +42,12 @@ func releases(t *testing.T) (first, second, faulty readmodel.Projection) {
 
 // migrate does what `cqrsflow migrate` does for a release with the given projections.
 func (f *fixture) migrate(release ...readmodel.Projection) error {
-	return f.migrateUnless(func(string) bool { return false }, release...)
+	return f.migrateWithPause("", release...)
 }
 
-func (f *fixture) migrateUnless(isPaused func(string) bool, release ...readmodel.Projection) error {
+// migrateWithPause is like migrate, while the read model with a name is paused.
+func (f *fixture) migrateWithPause(paused string, release ...readmodel.Projection) error {
+	isPaused := func(name string) (bool, error) { return name == paused, nil }
 	ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
 	defer cancel()
 	require.NoError(f.t, postgres.Migrate(ctx, postgres.Config{URL: f.url}, enginetest.Models(release...)...))
@@ -194,7 +196,7 @@ func TestBuildFailsAtAnEventThatItCannotRead(t *testing.T) {
 
 	err := f.migrate(second)
 	assert.ErrorContains(t, err, "order.v1.OrderGiftWrapped")
-	assert.ErrorContains(t, err, "deploy a release that can apply this event")
+	assert.ErrorContains(t, err, "Deploy a release that can apply this event")
 }
 
 func TestBuildSkipsAPausedReadModel(t *testing.T) {
@@ -203,7 +205,7 @@ func TestBuildSkipsAPausedReadModel(t *testing.T) {
 	_, second, _ := releases(t)
 	f.sell(5)
 
-	require.NoError(t, f.migrateUnless(func(name string) bool { return name == "orders" }, second))
+	require.NoError(t, f.migrateWithPause("orders", second))
 	assert.Zero(t, f.countRows("cqrsflow_meta.checkpoints"))
 }
 
@@ -235,11 +237,6 @@ func TestBuildFillsNewAndReturningReadModels(t *testing.T) {
 	require.NoError(t, f.migrate(seenEvents(1, "")))
 	assert.EqualValues(t, 10, f.countRows("cqrsflow_views.seen"))
 
-	running := f.startProcessWith(seenEvents(1, ""))
-	poll.Until(t, "it is filled", func() bool {
-		return f.countRows("cqrsflow_meta.consumers WHERE consumer = 'seen' AND filled_version = 1") == 1
-	})
-	running.stop()
 	f.sell(1)
 	require.NoError(t, f.migrate(seenEvents(1, "")))
 	assert.EqualValues(t, 10, f.countRows("cqrsflow_views.seen"), "an unchanged read model is left to its processes")

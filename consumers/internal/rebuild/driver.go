@@ -220,7 +220,7 @@ func (d *Driver) advanceVersion(ctx context.Context, version Version) (switched,
 	}
 
 	began := time.Now()
-	switched, err = d.cfg.Store.Switch(ctx, version.Number, d.ends)
+	switched, err = d.cfg.Store.Switch(ctx, version.Number, d.reachableEnds(version.Number))
 	if !switched {
 		d.switchBackoff.recordFailure(began, time.Now())
 	}
@@ -323,6 +323,27 @@ func (d *Driver) stopOutdatedRunners(versions []Version) {
 // ends implements Ends for the projection's topics.
 func (d *Driver) ends(ctx context.Context) ([]runner.End, error) {
 	return d.cfg.Runner.Ends(ctx, d.cfg.Admin)
+}
+
+// reachableEnds is like ends, but applies limitEnds for a version.
+func (d *Driver) reachableEnds(version int) Ends {
+	return func(ctx context.Context) ([]runner.End, error) {
+		ends, err := d.ends(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		return d.limitEnds(ctx, version, ends)
+	}
+}
+
+// limitEnds calls External.LimitEnds, if the store has that method.
+func (d *Driver) limitEnds(ctx context.Context, version int, ends []runner.End) ([]runner.End, error) {
+	if external, ok := d.cfg.Store.(External); ok {
+		return external.LimitEnds(ctx, version, ends)
+	}
+
+	return ends, nil
 }
 
 // canUpdate reports whether this process applies events to a version. The version must be active or being built, and
@@ -436,7 +457,8 @@ func describeOtherRelease(versions []Version) string {
 	active, _ := Of(versions, operator.VersionActive)
 	return fmt.Sprintf("another release, with another decider.Version, ListVersion, SchemaVersion or Index.Version, "+
 		"has built version %d, which this release cannot update; that is expected while this process is being "+
-		"replaced; to deploy this release instead, run `cqrsflow migrate` with it", active.Number)
+		"replaced; to deploy this release instead, run `cqrsflow migrate` with it, or, with embedded servers, "+
+		"`cqrsflow projection rebuild`", active.Number)
 }
 
 // Ready reports whether this process updates the active version and has caught up. If not, it also returns the reason.
@@ -470,6 +492,8 @@ func (d *Driver) Ready() (bool, string) {
 			active.Number, active.SchemaVersion, d.cfg.SchemaVersion)
 	case activeRunner == nil:
 		return false, cmp.Or(lastError, "the projection is being started")
+	case active.IsWithdrawn:
+		return false, "it was removed from the program, and readers see it again when it has caught up"
 	}
 
 	return activeRunner.Ready()
@@ -513,14 +537,11 @@ func (d *Driver) Waiting() bool {
 }
 
 // OwnsActiveVersion reports whether the active version has this release's schema version.
-func (d *Driver) OwnsActiveVersion() bool { return d.activeVersion().SchemaVersion == d.cfg.SchemaVersion }
-
-// activeVersion returns the version that was active at the last poll.
-func (d *Driver) activeVersion() Version {
+func (d *Driver) OwnsActiveVersion() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	active, _ := Of(d.mu.versions, operator.VersionActive)
-	return active
+	return active.SchemaVersion == d.cfg.SchemaVersion
 }
 
 // Degraded is runner.Runner.Degraded for the active version. It is false if this process does not update that version.

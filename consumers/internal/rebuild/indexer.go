@@ -38,19 +38,17 @@ func (x *indexer) run(ctx context.Context) {
 }
 
 func (x *indexer) indexIfCaughtUp(ctx context.Context) (isIndexed bool, err error) {
-	// A search index that Build has filled need not reach the log's end again, because the switch compares it with the
-	// active version. It may not be able to: a process of the previous release can hold up its list until the switch.
-	if external, ok := x.driver.cfg.Store.(External); ok && x.driver.activeRunner() != x.running {
-		if isIndexed, err := external.IsIndexed(ctx, x.version); err != nil || isIndexed {
-			return isIndexed, err
-		}
-	}
-
-	if ready, _ := x.running.Ready(); !ready {
+	// The runner of a new search index may never reach the log's end; see External.LimitEnds.
+	_, isExternal := x.driver.cfg.Store.(External)
+	isLimited := isExternal && x.driver.activeRunner() != x.running
+	if ready, _ := x.running.Ready(); !ready && !isLimited {
 		return false, nil
 	}
 
 	targets, err := x.driver.targets(ctx, x.targets)
+	if err == nil && isLimited {
+		targets, err = x.driver.limitEnds(ctx, x.version, targets)
+	}
 	if err != nil {
 		return false, err
 	}

@@ -23,6 +23,9 @@ type Version struct {
 	Began, Switched time.Time
 	// IsFilled is true for an active version that has caught up with the log at least once.
 	IsFilled bool
+	// IsWithdrawn is true for the active version of a read model that was removed from the program. It has missed
+	// events, which can include erasures. So it is not filled, and its views fail until MarkFilled restores them.
+	IsWithdrawn bool
 	// StorageID identifies the version's tables or indexes. It changes when they are recreated, and is empty if any is
 	// missing.
 	StorageID string
@@ -122,8 +125,9 @@ type External interface {
 	Store
 	// Maintain compares that server with the record, and corrects either. The driver calls it before each poll.
 	Maintain(ctx context.Context) error
-	// IsIndexed reports whether Index has succeeded for a version, in any process.
-	IsIndexed(ctx context.Context, version int) (bool, error)
+	// LimitEnds lowers the log's ends to the offsets that a version can reach at present. A version need not get further
+	// before it becomes active, because what holds it up may be a process that is replaced only after the switch.
+	LimitEnds(ctx context.Context, version int, ends []runner.End) ([]runner.End, error)
 }
 
 // Ends returns where the partitions of a projection's topics begin and end.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
@@ -132,8 +134,28 @@ func (w *worker) handleResult(err error, began time.Time) {
 		w.attempts.notBefore = time.Now().Add(pause)
 		w.attempts.holds++
 		w.recordHold(err)
+		w.shortenHeldBatch(err)
 	case !errors.Is(err, errAbandoned):
 		w.retryLater(err)
+	}
+}
+
+// holdsBeforeShortening is the number of attempts after which a held batch is shortened. Most holds end sooner, and a
+// shorter batch would then only cost a further request.
+const holdsBeforeShortening = 6
+
+// shortenHeldBatch drafts the batch again without the records that must wait, if err is a PartialHoldError.
+func (w *worker) shortenHeldBatch(err error) {
+	hold, isPartial := errors.AsType[PartialHoldError](err)
+	if !isPartial || w.attempts.holds < holdsBeforeShortening || w.recordCount == 0 {
+		return
+	}
+
+	records := w.batch.Records
+	firstHeld := slices.IndexFunc(records, func(r *kgo.Record) bool { return r.Offset >= hold.From })
+	if firstHeld > 0 {
+		w.becomeIdle()
+		w.draftRecords(records[:firstHeld])
 	}
 }
 

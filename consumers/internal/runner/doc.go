@@ -41,7 +41,7 @@
 // batchPhase is the progress of the partition's next batch:
 //
 //	idle     → drafted  there are records, retried dead letters or housekeeping to store
-//	drafted  → drafted  the attempt failed or was held; the batch is repeated after a pause
+//	drafted  → drafted  the attempt failed or was held; the batch, or its first part, is repeated after a pause
 //	drafted  → idle     the batch was stored, or was dropped to be drafted again (throttled, in an ordered lane, or
 //	                    after an operator has dropped a dead letter)
 //	any      → failed   the session is fenced, the data is corrupt, or the next event's type is not registered

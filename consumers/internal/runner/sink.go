@@ -42,6 +42,20 @@ var ErrDependent = errors.New("its row is dead-lettered, and has to be updated f
 // not ready, or a subscriber has too many waiting events.
 var ErrHeld = errors.New("the batch must wait")
 
+// PartialHoldError is an ErrHeld that concerns only the records from an offset on. If the hold lasts, the runner passes
+// the earlier records to the sink on their own. A JointSink must not return it.
+type PartialHoldError struct {
+	// From is the offset of the first record that must wait.
+	From int64
+	// Reason completes the message of ErrHeld, such as "for the list orders".
+	Reason string
+}
+
+func (e PartialHoldError) Error() string { return ErrHeld.Error() + " " + e.Reason }
+
+// Unwrap returns ErrHeld.
+func (PartialHoldError) Unwrap() error { return ErrHeld }
+
 // Sink is a store that a projection writes to. It is safe for concurrent use.
 type Sink interface {
 	// Open takes over a partition. After any error except event.ErrCorrupt, the runner calls Open again.

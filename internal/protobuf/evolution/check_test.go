@@ -229,7 +229,7 @@ func TestHistory(t *testing.T) {
 
 		warnings := s.requireStarts(firstRelease())
 		require.Len(t, warnings, 1)
-		require.Contains(t, warnings[0].Detail, "projection rebuild")
+		require.Contains(t, warnings[0].Detail, "cqrsflow migrate")
 	})
 
 	t.Run("a retired event type needs a new version", func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"io/fs"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -168,9 +169,10 @@ func (x Index) Declares() string {
 	}
 
 	if x.Custom != nil {
+		// The schema version is a sum. It stays the same if one list gets a higher version, and another a lower one.
 		parts := []string{x.Custom.Layout.String(), x.List.Name()}
 		for _, join := range x.Custom.Joins {
-			parts = append(parts, join.Field.Name, join.List.Name())
+			parts = append(parts, join.Field.Name, join.List.Name(), strconv.Itoa(join.List.SchemaVersion()))
 		}
 
 		return strings.Join(parts, " ")

@@ -42,7 +42,8 @@ type refusedBatch struct {
 // versionStatus is the state of a version of a read model.
 type versionStatus struct {
 	number, schemaVersion int
-	isActive bool
+	// isFilled is true for an active version that has caught up with the log at least once.
+	isActive, isFilled bool
 	// building is the number of the read model's version with the same schema version that is being built, or 0.
 	building       int
 	hasDeadLetters bool
@@ -91,6 +92,7 @@ const activeVersion = 0
 // first. The tables of earlier releases lack the column refused.
 const statusSQL = `SELECT now(), d.suffix, d.uuid, d.filled,
 		coalesce(to_jsonb(d)->>'refused', '{}')::jsonb, v.consumer, v.version, v.schema_version, v.state = 'active',
+		EXISTS (SELECT FROM {meta}.consumers WHERE consumer = v.consumer AND filled_version = v.version),
 		coalesce((SELECT version FROM {meta}.versions
 			WHERE consumer = v.consumer AND state = 'building' AND schema_version = v.schema_version), 0),
 		EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = v.consumer AND version = v.version),
@@ -119,7 +121,8 @@ func (x Index) queueStatus(statements *pgx.Batch, db pg.DB, version int, result 
 		var v versionStatus
 		targets := []any{
 			&result.now, &suffix, &result.identity, &result.isFilled, &result.refused,
-			&consumer, &v.number, &v.schemaVersion, &v.isActive, &v.building, &v.hasDeadLetters, &v.checkpoints,
+			&consumer, &v.number, &v.schemaVersion, &v.isActive, &v.isFilled,
+			&v.building, &v.hasDeadLetters, &v.checkpoints,
 		}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
 			switch {
@@ -186,11 +189,22 @@ func (x Index) checkListsReady(current status, batch *readmodel.Batch) error {
 		// index has passed, as while a lost list is filled again, nothing would correct the document.
 		hasJoins := len(x.joins()) > 0
 		if !rows.includesEvents(list, batch) || (hasJoins && rows.wouldBeOvertaken(list, current.own, batch)) {
-			return fmt.Errorf("%w for the list %s", runner.ErrHeld, list.Name())
+			return runner.PartialHoldError{From: rows.firstHeld(batch), Reason: "for the list " + list.Name()}
 		}
 	}
 
 	return nil
+}
+
+// firstHeld returns the offset from which a batch must wait for a list. If the batch begins at the list's checkpoint,
+// it can still pass the transaction markers before its first event.
+func (v versionStatus) firstHeld(batch *readmodel.Batch) int64 {
+	next := v.at(batch.Partition.Aggregate, batch.Partition.Number).Next
+	if next > batch.From.Next || len(batch.Events) == 0 {
+		return next
+	}
+
+	return batch.Events[0].Offset
 }
 
 // includesEvents reports whether a list has processed its events of a batch.

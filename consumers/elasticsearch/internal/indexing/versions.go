@@ -121,10 +121,32 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 	return v.index.update(ctx, v.db, version, current.name, "filled = true")
 }
 
-// IsIndexed implements rebuild.External.
-func (v *Versions) IsIndexed(ctx context.Context, version int) (bool, error) {
+// LimitEnds implements rebuild.External. An index of states cannot get ahead of its lists. A list that is being filled
+// or rebuilt sets no limit, because it may still lack events that readers have seen.
+func (v *Versions) LimitEnds(ctx context.Context, version int, ends []runner.End) ([]runner.End, error) {
 	current, err := v.index.readStatus(ctx, v.db, version)
-	return current.isFilled, err
+	if err != nil {
+		return nil, err
+	}
+
+	limited := slices.Clone(ends)
+	for _, list := range v.index.lists() {
+		rows := current.lists[list.Name()]
+		if !rows.isFilled || rows.building != 0 || !v.index.canRead(list.Name(), rows) {
+			continue
+		}
+
+		for i, end := range limited {
+			log, partition := end.Partition.Aggregate, end.Partition.Number
+			if log == list.Type.Log() {
+				// The index can be ahead of the list by transaction markers.
+				reachable := max(end.Start, rows.at(log, partition).Next, current.own.at(log, partition).Next)
+				limited[i].End = min(end.End, reachable)
+			}
+		}
+	}
+
+	return limited, nil
 }
 
 // Switch implements rebuild.Store. An index becomes active only after the lists of its release, because a list can still
