@@ -38,7 +38,8 @@ func (c *migrateCmd) Run(env *subcommand.Env) error {
 
 	err = application.Migrate(env.Ctx, c.NoTopics)
 	if env.Ctx.Err() != nil && errors.Is(err, context.Canceled) {
-		fmt.Fprintf(env.Stderr, "%s: stopped; readers still see the active versions, and the next migrate continues\n", env.Name())
+		fmt.Fprintf(env.Stderr, "%s: stopped; readers still see the active versions, and the next migrate continues\n",
+			env.Name())
 		return subcommand.Failed{}
 	}
 	if err != nil {

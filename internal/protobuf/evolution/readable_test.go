@@ -18,6 +18,7 @@ func TestRollbackNeedsReadableEvents(t *testing.T) {
 	later := earlier.with(paid, `int64 cents = 2; int64 fee = 3;`).with("Frozen", ``)
 	withCents := []byte{2 << 3, 7}
 	withFee := []byte{2 << 3, 7, 3 << 3, 1}
+	encrypted := []byte(personal.EncryptedPrefix + "\x00")
 
 	for name, c := range map[string]struct {
 		eventType string
@@ -28,7 +29,7 @@ func TestRollbackNeedsReadableEvents(t *testing.T) {
 		"an event is damaged":        {eventType: paid, data: []byte{2 << 3}},
 		"an event has the new field": {eventType: paid, data: withFee, want: "ignore_fields"},
 		"an event has the new type":  {eventType: "Frozen", want: "Frozen"},
-		"an event is encrypted":      {eventType: paid, data: []byte(personal.EncryptedPrefix + "\x00"), want: "encrypted"},
+		"an event is encrypted":      {eventType: paid, data: encrypted, want: "encrypted"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newEmptySystem(t)

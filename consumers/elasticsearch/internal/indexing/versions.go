@@ -149,8 +149,8 @@ func (v *Versions) LimitEnds(ctx context.Context, version int, ends []runner.End
 	return limited, nil
 }
 
-// Switch implements rebuild.Store. An index becomes active only after the lists of its release, because a list can still
-// be held back, for example by dead letters. Searches would then find documents of rows that no reader has accepted.
+// Switch implements rebuild.Store. An index becomes active only after the lists of its release, because dead letters
+// can still hold a list back. Searches would then find documents that are older than those of the active version.
 func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (bool, error) {
 	current, err := v.index.readStatus(ctx, v.db, version)
 	if err != nil {
