@@ -260,6 +260,7 @@ func (d *definition) check() {
 	}
 
 	d.checkBoundary()
+	d.checkSchemas()
 	typeByName := map[string]string{}
 	for _, h := range d.commands {
 		d.checkName("the name of the command "+h.Type, h.Name)

@@ -28,8 +28,6 @@ type erasureGuard struct {
 	*definition
 	// namesSubjects is true if the aggregate can have other subjects than the stream.
 	namesSubjects bool
-	// hasAny is true if an event can contain a google.protobuf.Any. That also concerns aggregates without marks.
-	hasAny bool
 }
 
 func (d *definition) newErasureGuard() erasureGuard {
@@ -37,7 +35,6 @@ func (d *definition) newErasureGuard() erasureGuard {
 	for name := range d.events {
 		message := d.typ.Messages[string(name)].Descriptor()
 		guard.namesSubjects = guard.namesSubjects || personal.NamesSubject(message)
-		guard.hasAny = guard.hasAny || personal.HasAny(message)
 	}
 
 	return guard
@@ -45,7 +42,7 @@ func (d *definition) newErasureGuard() erasureGuard {
 
 // check returns an *event.Rejection if the events must not be appended to a stream with the given state.
 func (g erasureGuard) check(stream event.StreamID, state any, events []any) error {
-	if len(events) == 0 || (!g.namesSubjects && !g.hasAny) {
+	if len(events) == 0 || !g.namesSubjects {
 		return nil
 	}
 
@@ -56,7 +53,7 @@ func (g erasureGuard) check(stream event.StreamID, state any, events []any) erro
 			return nil // the caller of Decide reports this bug
 		}
 
-		if err := g.checkEvent(stream, message); err != nil {
+		if err := personal.CheckSubjects(message); err != nil {
 			return err
 		}
 
@@ -72,21 +69,9 @@ func (g erasureGuard) check(stream event.StreamID, state any, events []any) erro
 	return nil
 }
 
-func (g erasureGuard) checkEvent(stream event.StreamID, e proto.Message) error {
-	if err := personal.CheckSubjects(e); err != nil || !g.hasAny {
-		return err
-	}
-
-	return personal.CheckPacked(stream, e)
-}
-
 // findMove returns a field of the next state that has the data of another subject, or nil. inputs are the current state
 // and the new events.
 func (g erasureGuard) findMove(stream event.StreamID, inputs []proto.Message) protoreflect.FieldDescriptor {
-	if !g.namesSubjects {
-		return nil
-	}
-
 	next := personal.Derivation{Stream: stream, Inputs: inputs, Result: g.nextState(inputs), Compute: g.nextState}
 	return next.FindMove()
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -42,12 +41,6 @@ func requireRejectionOf(t *testing.T, field string, err error) {
 	require.Equal(t, wire.CodeInvalidDataSubject, rejection.Code)
 	require.Contains(t, rejection.Message, field)
 	require.NotContains(t, rejection.Message, "Ada")
-}
-
-func pack(t *testing.T, content proto.Message) *anypb.Any {
-	packed, err := anypb.New(content)
-	require.NoError(t, err)
-	return packed
 }
 
 func TestPersonalDataCannotMove(t *testing.T) {
@@ -151,39 +144,6 @@ func TestUpcasterCannotMovePersonalData(t *testing.T) {
 	require.ErrorContains(t, decode("visitor-1"), "hotel.v1.Linked.contact gets the data of another subject")
 }
 
-func TestMarksInsideAny(t *testing.T) {
-	const field = "hotel.v1.Companion.name"
-	ada := pack(t, &hotelv1.Companion{GuestId: "g-1", Name: "Ada"})
-	unmarked := map[string]struct {
-		attachments *hotelv1.Attachments
-		wantField   string
-	}{
-		"single":     {&hotelv1.Attachments{Single: ada}, field},
-		"list":       {&hotelv1.Attachments{List: []*anypb.Any{pack(t, &hotelv1.Commented{}), ada}}, field},
-		"map":        {&hotelv1.Attachments{ByName: map[string]*anypb.Any{"a": ada}}, field},
-		"Any in Any": {&hotelv1.Attachments{Single: pack(t, ada)}, field},
-		"nested in the content": {
-			&hotelv1.Attachments{Single: pack(t, &hotelv1.Book{Companions: []*hotelv1.Companion{{Name: "Ada"}}})},
-			field,
-		},
-		"content without marks": {attachments: &hotelv1.Attachments{Single: pack(t, &hotelv1.Commented{Text: "a"})}},
-	}
-	for name, test := range unmarked {
-		t.Run(name+", in an aggregate without marks", func(t *testing.T) {
-			_, err := decideEvents(&hotelv1.Commented{}, decider.Ignore[*hotelv1.Attachments](), test.attachments)
-			requireRejectionOf(t, test.wantField, err)
-		})
-	}
-
-	for subject, wantField := range map[string]string{"g-1": "", "g-2": field} {
-		t.Run("in a personal field of "+subject, func(t *testing.T) {
-			attached := &hotelv1.Attached{GuestId: subject, PrivateDetail: ada}
-			_, err := decideEvents(&hotelv1.Booking{}, decider.Ignore[*hotelv1.Attached](), attached)
-			requireRejectionOf(t, wantField, err)
-		})
-	}
-}
-
 // withUnknown adds a field with the text "Ada" that another release knows.
 func withUnknown[M proto.Message](m M) M {
 	m.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, 99, protowire.BytesType), "Ada"))
@@ -203,15 +163,9 @@ func TestUnknownFieldsAreNotRecorded(t *testing.T) {
 		"nested":    &hotelv1.Booked{GuestId: "g-1", Contact: withUnknown(&hotelv1.Contact{})},
 		"list":      &hotelv1.Booked{Companions: []*hotelv1.Companion{{}, companion}},
 		"map":       &hotelv1.Booked{Rooms: map[string]*hotelv1.Companion{"7": companion}},
-		"Any":       &hotelv1.Attachments{Single: pack(t, pack(t, companion))},
 	} {
 		t.Run(name, func(t *testing.T) {
-			handler := decider.Ignore[*hotelv1.Booked]()
-			if name == "Any" {
-				handler = decider.Ignore[*hotelv1.Attachments]()
-			}
-
-			events, err := decideEvents(&hotelv1.Commented{}, handler, e)
+			events, err := decideEvents(&hotelv1.Commented{}, decider.Ignore[*hotelv1.Booked](), e)
 			require.NoError(t, err)
 			require.NotContains(t, encode(t, events[0]), "Ada")
 			require.Contains(t, encode(t, e), "Ada", "the handler's own message must not change")

@@ -184,8 +184,8 @@ func unencryptedEvents(streams []erasure.Stream) []Pending {
 	return []Pending{{
 		Kind: pendingUnencrypted,
 		Description: fmt.Sprintf("Events from before their fields were marked as personal remain clear text in the "+
-			"log, the history and backups, until the log is migrated (docs/guides/personal-data.md). A field inside "+
-			"a google.protobuf.Any also needs a mark around that Any. Number of events: %d.", events),
+			"log, the history and backups, until the log is migrated (docs/guides/personal-data.md). Number of "+
+			"events: %d.", events),
 	}}
 }
 

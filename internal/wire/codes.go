@@ -5,8 +5,8 @@ const (
 	// CodeInvalid means that the command violates a rule, such as a validation rule of its schema.
 	CodeInvalid = "invalid_command"
 	// CodeInvalidDataSubject means that the command would leave personal data where the erasure of its subject would
-	// miss it: the subject's ID is empty or invalid, the data would move to another subject, or it is inside a
-	// google.protobuf.Any without a mark. The message names the field.
+	// miss it: the subject's ID is empty or invalid, or the data would move to another subject. The message names the
+	// field.
 	CodeInvalidDataSubject = "invalid_data_subject"
 	// CodeMalformed means that the command's record or body cannot be parsed.
 	CodeMalformed = "malformed_command"

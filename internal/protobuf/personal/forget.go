@@ -39,9 +39,8 @@ func ForStream(forgotten *cqrsflowv1.Forgotten, stream event.StreamID) *cqrsflow
 	}
 }
 
-// Clear clears the personal fields of a message that an erasure covers, also inside a google.protobuf.Any.
+// Clear clears the personal fields of a message that an erasure covers.
 func Clear(message proto.Message, forgotten *cqrsflowv1.Forgotten) {
-	eachPacked(message.ProtoReflect(), func(content proto.Message) { Clear(content, forgotten) })
 	Each(message, func(parent protoreflect.Message, mark Mark) {
 		if forgotten.Covers(mark.SubjectIn(parent)) {
 			parent.Clear(mark.Field)

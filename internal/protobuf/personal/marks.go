@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
@@ -120,17 +119,10 @@ func reachableFields(message protoreflect.MessageDescriptor) []protoreflect.Fiel
 
 // Check returns an error that describes the first invalid mark in a message type, and how to correct it.
 func Check(message protoreflect.MessageDescriptor) error {
-	if err := checkExtensions(message); err != nil {
-		return err
-	}
-
 	for _, field := range reachableFields(message) {
 		var inner []protoreflect.FieldDescriptor
 		if field.Message() != nil {
 			inner = Fields(field.Message())
-			if err := checkExtensions(field.Message()); err != nil {
-				return err
-			}
 		}
 
 		switch {
@@ -147,24 +139,6 @@ func Check(message protoreflect.MessageDescriptor) error {
 			if err := checkSubject(field); err != nil {
 				return err
 			}
-		}
-	}
-
-	return nil
-}
-
-// checkExtensions returns an error if the program has an extension of a message type that is or contains a personal
-// field. Extensions are not among the fields of the type, so they would be neither encrypted nor cleared.
-func checkExtensions(message protoreflect.MessageDescriptor) error {
-	var extensions []protoreflect.FieldDescriptor
-	protoregistry.GlobalTypes.RangeExtensionsByMessage(message.FullName(), func(typ protoreflect.ExtensionType) bool {
-		extensions = append(extensions, typ.TypeDescriptor())
-		return true
-	})
-	for _, extension := range extensions {
-		if Is(extension) || (extension.Message() != nil && len(Fields(extension.Message())) > 0) {
-			return fmt.Errorf("the extension %s has personal data, which an erasure would miss: make it a field of %s",
-				extension.FullName(), message.FullName())
 		}
 	}
 

@@ -5,11 +5,7 @@ import (
 	"sync"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/anypb"
 )
-
-// anyName is the name of the message type that contains another message as bytes.
-const anyName = "google.protobuf.Any"
 
 // messageFieldsByType caches the results of messageFields.
 var messageFieldsByType sync.Map
@@ -68,20 +64,4 @@ func yieldMapValues(
 	}
 
 	return true
-}
-
-// unpack returns a copy of the content of an Any. It returns nil for other messages, and if the content cannot be
-// decoded. codec.Check keeps such content out of the log.
-func unpack(message protoreflect.Message) protoreflect.Message {
-	packed, isAny := message.Interface().(*anypb.Any)
-	if !isAny {
-		return nil
-	}
-
-	content, err := packed.UnmarshalNew()
-	if err != nil {
-		return nil
-	}
-
-	return content.ProtoReflect()
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/plain"
 )
 
-// WithoutUnknown returns a message without unknown fields, at any depth and inside each Any. It returns a copy if there
-// are such fields, and otherwise the message itself.
+// WithoutUnknown returns a message without unknown fields, at any depth. It returns a copy if there are such fields,
+// and otherwise the message itself.
 //
 // An unknown field may be personal in an earlier or a later release. This release could neither encrypt nor clear it.
 func WithoutUnknown(message proto.Message) proto.Message {
@@ -38,9 +38,6 @@ func hasUnknown(message protoreflect.Message, depth int) bool {
 	}
 	if depth == 0 {
 		return false
-	}
-	if content := unpack(message); content != nil {
-		return hasUnknown(content, depth-1)
 	}
 
 	for _, child := range children(message) {

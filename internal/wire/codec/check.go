@@ -13,7 +13,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/plain"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/prepared"
 )
 
 const (
@@ -31,20 +30,12 @@ const (
 //
 // Check is fast, because it visits only the fields whose types can cause these problems.
 func Check(m proto.Message) error {
-	if f := inspect(m, MaxDepth, anyMessage); f != nil {
+	if f := inspect(m, MaxDepth); f != nil {
 		return fmt.Errorf("%w: %s: %s %s", event.ErrInvalid, Name(m), f.Field, f.Message)
 	}
 
 	return nil
 }
-
-// messageKind selects the rules that findUnusable applies.
-type messageKind int
-
-const (
-	anyMessage messageKind = iota
-	commandMessage
-)
 
 // tooDeep is the message that findUnusable reports for excessive nesting. The error names only the outermost field,
 // because the full path would be very long.
@@ -54,16 +45,16 @@ const tooDeep = "has too many levels of nested messages"
 const notValid = "is not valid"
 
 // inspect is findUnusable for an outermost message.
-func inspect(m proto.Message, levels int, kind messageKind) *event.FieldError {
+func inspect(m proto.Message, levels int) *event.FieldError {
 	if plain.Is(m) {
 		return nil
 	}
 
-	return findUnusable(m.ProtoReflect(), levels, kind)
+	return findUnusable(m.ProtoReflect(), levels)
 }
 
 // findUnusable returns the first field that fails Check, or nil. levels is the remaining nesting depth, including m.
-func findUnusable(m protoreflect.Message, levels int, kind messageKind) (found *event.FieldError) {
+func findUnusable(m protoreflect.Message, levels int) (found *event.FieldError) {
 	if levels == 0 {
 		return &event.FieldError{Message: tooDeep}
 	}
@@ -86,15 +77,15 @@ func findUnusable(m protoreflect.Message, levels int, kind messageKind) (found *
 		switch v := m.Get(field); {
 		case field.IsMap():
 			v.Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
-				found = findUnusable(v.Message(), levels-1, kind)
+				found = findUnusable(v.Message(), levels-1)
 				return found == nil
 			})
 		case field.IsList():
 			for i := 0; found == nil && i < v.List().Len(); i++ {
-				found = findUnusable(v.List().Get(i).Message(), levels-1, kind)
+				found = findUnusable(v.List().Get(i).Message(), levels-1)
 			}
 		default:
-			found = findUnusable(v.Message(), levels-1, kind)
+			found = findUnusable(v.Message(), levels-1)
 		}
 
 		if found == nil {
@@ -108,18 +99,12 @@ func findUnusable(m protoreflect.Message, levels int, kind messageKind) (found *
 		return found
 	}
 
-	return checkWellKnown(m, levels, kind)
+	return checkWellKnown(m)
 }
 
 // checkWellKnown returns an error if m is a well-known type, other than Timestamp, that has no JSON form.
-func checkWellKnown(m protoreflect.Message, levels int, kind messageKind) *event.FieldError {
+func checkWellKnown(m protoreflect.Message) *event.FieldError {
 	switch m.Descriptor().FullName() {
-	case "google.protobuf.Any":
-		if packed, ok := m.Interface().(interface{ UnmarshalNew() (proto.Message, error) }); ok {
-			if inner, err := packed.UnmarshalNew(); err == nil {
-				return checkPacked(inner.ProtoReflect(), levels, kind)
-			}
-		}
 	case "google.protobuf.Value":
 		// findUnusable has already checked the elements of a list or struct.
 		if set := m.WhichOneof(m.Descriptor().Oneofs().Get(0)); set != nil && set.Message() != nil {
@@ -136,18 +121,6 @@ func checkWellKnown(m protoreflect.Message, levels int, kind messageKind) *event
 	}
 
 	return nil
-}
-
-// checkPacked checks the message inside an Any. In a command, that message must have no prepared fields. The command's
-// schema does not show them, so nothing would fill them in or keep a caller from setting them.
-func checkPacked(packed protoreflect.Message, levels int, kind messageKind) *event.FieldError {
-	if kind == commandMessage && len(prepared.Fields(packed.Descriptor())) > 0 {
-		return &event.FieldError{
-			Message: fmt.Sprintf("must not contain a %s, which has prepared fields", packed.Descriptor().FullName()),
-		}
-	}
-
-	return findUnusable(packed, levels-1, kind)
 }
 
 // fieldsToCheckCache maps a message descriptor to the result of fieldsToCheck.

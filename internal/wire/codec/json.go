@@ -25,7 +25,7 @@ import (
 // [Check], the error wraps [event.ErrInvalid].
 func JSON(m proto.Message) ([]byte, error) {
 	// The JSON parsers of Go and PostgreSQL also limit the nesting depth.
-	if f := inspect(m, MaxDepth, anyMessage); f != nil && f.Message == tooDeep {
+	if f := inspect(m, MaxDepth); f != nil && f.Message == tooDeep {
 		return nil, Check(m)
 	}
 

@@ -7,14 +7,13 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/plain"
 )
 
 // UnknownField describes a field or an enum value in m that the schema neither declares nor reserves, such as
-// "field 3 of order.v1.Refund". It returns "" if there is none. It searches nested messages, but does not look inside a
-// google.protobuf.Any. See also [IgnoreFields].
+// "field 3 of order.v1.Refund". It returns "" if there is none. It searches nested messages. Package decider ensures that
+// they have neither a google.protobuf.Any nor extensions. See also [IgnoreFields].
 func UnknownField(m proto.Message) string {
 	known := knownFieldsOf(m.ProtoReflect().Descriptor())
 	if !known.hasEnums && plain.Is(m) {
@@ -131,10 +130,6 @@ func (k *knownFields) findUnknownInField(number protowire.Number, value []byte) 
 	case field.enum != nil:
 		return findUnknownValue(field.enum, value)
 	case isDeclared, k.message.ReservedRanges().Has(number), isIgnored(k.message, int32(number)):
-		return ""
-	}
-
-	if _, err := protoregistry.GlobalTypes.FindExtensionByNumber(k.message.FullName(), number); err == nil {
 		return ""
 	}
 

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/descriptorpb"
-	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -27,9 +26,6 @@ func withUnknown[M proto.Message](m M, numbers ...protowire.Number) M {
 
 func TestUnknownField(t *testing.T) {
 	const reservedInFileOptions = 38
-	packed, err := anypb.New(withUnknown(&orderv1.PlaceOrder{}, 99))
-	require.NoError(t, err)
-
 	for name, c := range map[string]struct {
 		message proto.Message
 		want    string
@@ -44,7 +40,6 @@ func TestUnknownField(t *testing.T) {
 			&structpb.Struct{Fields: map[string]*structpb.Value{"a": withUnknown(&structpb.Value{}, 99)}},
 			"field 99 of google.protobuf.Value",
 		},
-		"in an Any": {packed, ""},
 		"reserved":  {withUnknown(&descriptorpb.FileOptions{}, reservedInFileOptions), ""},
 		"after a reserved field": {
 			withUnknown(&descriptorpb.FileOptions{}, reservedInFileOptions, 99),

@@ -14,7 +14,7 @@ import (
 // ValidateUnprepared is like [ValidateWith], for a command whose prepared fields have not been filled in yet (see
 // cqrsflow.Prepare). It ignores the rules that can depend on these fields, and reports a prepared field that is set.
 func ValidateUnprepared(m proto.Message, wording Wording) []event.FieldError {
-	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth, commandMessage); f != nil {
+	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth); f != nil {
 		return wording.ofUnusable(*f)
 	}
 

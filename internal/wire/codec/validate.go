@@ -27,7 +27,7 @@ const (
 var validator = sync.OnceValues(func() (protovalidate.Validator, error) { return protovalidate.New() })
 
 // Validate checks a command against the protovalidate rules in its schema. It also applies the rules of [Check], with
-// [MaxCommandDepth] as the maximum depth. An Any must not contain a message type that has prepared fields.
+// [MaxCommandDepth] as the maximum depth.
 //
 // It returns nil if m is valid, and otherwise at most 100 errors, in schema order. The Field of an error is a JSON path
 // such as "lines[0].total.amount", or is empty if the rule applies to the whole message.
@@ -35,7 +35,7 @@ func Validate(m proto.Message) []event.FieldError { return ValidateWith(m, WithV
 
 // ValidateWith is like [Validate], but the wording selects whether the errors may quote values of the command.
 func ValidateWith(m proto.Message, wording Wording) []event.FieldError {
-	if f := inspect(m, MaxCommandDepth, commandMessage); f != nil {
+	if f := inspect(m, MaxCommandDepth); f != nil {
 		return wording.ofUnusable(*f)
 	}
 

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -351,16 +351,16 @@ func TestMalformedCommandQuotesNoValue(t *testing.T) {
 func TestInvalidCommandQuotesNoValue(t *testing.T) {
 	env := newErasureEnv(t)
 	env.typ = aggregates.MustTypeOf(decider.New[*hotelv1.Guest]("account",
-		decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.Attachments) (decider.Events, error) {
+		decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *fieldmaskpb.FieldMask) (decider.Events, error) {
 			return nil, nil
 		}),
 		decider.Apply(func(*hotelv1.Guest, *hotelv1.Registered) {})))
 	env.start(env.dir)
 
-	body, err := codec.Marshal(&hotelv1.Attachments{Single: &anypb.Any{TypeUrl: "Quirinal"}})
+	body, err := codec.Marshal(&fieldmaskpb.FieldMask{Paths: []string{"Quirinal"}})
 	require.NoError(t, err)
-	cmd := wire.Command{Stream: "a", Type: "hotel.v1.Attachments"}
+	cmd := wire.Command{Stream: "a", Type: "google.protobuf.FieldMask"}
 	outcome, err := env.commands.Do(env.context(time.Minute), cmd, "account", codec.ContentTypeProtobuf, body)
 	require.NoError(t, err)
-	assert.Equal(t, "the command breaks the rules of its schema: single is not valid", outcome.Explanation())
+	assert.Equal(t, "the command breaks the rules of its schema: is not valid", outcome.Explanation())
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
@@ -62,7 +61,7 @@ func isOld(typ *aggregates.Type, name string) bool { return !slices.Contains(typ
 // marksOf returns markedType.marks for some event types of an aggregate type.
 func marksOf(typ *aggregates.Type, eventTypes []string) (names []string) {
 	for _, eventType := range eventTypes {
-		for _, field := range possibleFields(typ.Messages[eventType].Descriptor()) {
+		for _, field := range personal.Fields(typ.Messages[eventType].Descriptor()) {
 			siblings := personal.MarksOf(field.ContainingMessage()).Fields
 			mark := siblings[slices.IndexFunc(siblings, func(m personal.Mark) bool { return m.Field == field })]
 			name := string(field.FullName())
@@ -77,26 +76,6 @@ func marksOf(typ *aggregates.Type, eventTypes []string) (names []string) {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
-
-// possibleFields returns the personal fields that an event type can contain. With a google.protobuf.Any, these are the
-// personal fields of all message types in the program.
-func possibleFields(message protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
-	fields := personal.Fields(message)
-	if personal.HasAny(message) {
-		fields = append(fields, allPersonalFields()...)
-	}
-
-	return fields
-}
-
-// allPersonalFields returns the personal fields of all message types in the program, with duplicates.
-var allPersonalFields = sync.OnceValue(func() (fields []protoreflect.FieldDescriptor) {
-	for _, message := range slices.Collect(protoregistry.GlobalTypes.RangeMessages) {
-		fields = append(fields, personal.Fields(message.Descriptor())...)
-	}
-
-	return fields
-})
 
 // lostItsMark reports whether an element of markedType.marks names a field that this release has, but without a mark.
 func lostItsMark(mark string) (name string, lost bool) {
@@ -154,11 +133,6 @@ func (s schema) unencryptedSubjects(e event.Envelope) (subjects []string) {
 	}
 	for _, body := range bodies {
 		personal.Each(body, func(parent protoreflect.Message, mark personal.Mark) { add(mark.SubjectIn(parent)) })
-
-		// The processor rejects such events, but they can be older than the mark, or come from another store.
-		for _, packed := range personal.FindUnprotected(e.Stream, body) {
-			add(packed.Subject)
-		}
 	}
 
 	slices.Sort(subjects)
