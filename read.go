@@ -313,7 +313,13 @@ func (r *preparedRead) eventPage(
 	for _, stored := range events {
 		body, err := r.typ.Codec.DecodeEvent(&stored.Envelope)
 		if err != nil {
-			return page, 0, fmt.Errorf("event %s: %w", stored.ID(), err)
+			return page, 0, readstore.Explain(&readstore.EventError{
+				Aggregate: r.typ.Name,
+				Stream:    id,
+				Version:   stored.Version,
+				Type:      stored.Type,
+				Err:       err,
+			})
 		}
 
 		page = append(page, event.Recorded{Envelope: stored.Envelope, Body: body})

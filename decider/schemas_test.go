@@ -26,15 +26,15 @@ func TestASchemaMustDeclareAllOfItsContent(t *testing.T) {
 		option decider.Option
 		want   string
 	}{
-		"in a command":         {handleNothing[state, *hotelv1.Attachments](), single},
-		"in an event":          {decider.Ignore[*hotelv1.Attachments](), single},
-		"in a retired event":   {decider.Retire[*hotelv1.Attachments](), single},
-		"in the view":          {decider.View(func(state) *hotelv1.Attachments { return nil }), single},
-		"in a nested message":  {decider.Ignore[*hotelv1.Attached](), single},
-		"in a list":            {decider.Ignore[*hotelv1.Attachments](), "hotel.v1.Attachments.list contains"},
-		"in a map":             {decider.Ignore[*hotelv1.Attachments](), "hotel.v1.Attachments.by_name contains"},
-		"as the event itself":  {decider.Ignore[*anypb.Any](), "it uses the message google.protobuf.Any"},
-		"with extensions": {decider.Ignore[*descriptorpb.FileOptions](), "FileOptions permits extensions"},
+		"in a command":        {handleNothing[state, *hotelv1.Attachments](), single},
+		"in an event":         {decider.Ignore[*hotelv1.Attachments](), single},
+		"in a retired event":  {decider.Retire[*hotelv1.Attachments](), single},
+		"in the view":         {decider.View(func(state) *hotelv1.Attachments { return nil }), single},
+		"in a nested message": {decider.Ignore[*hotelv1.Attached](), single},
+		"in a list":           {decider.Ignore[*hotelv1.Attachments](), "hotel.v1.Attachments.list contains"},
+		"in a map":            {decider.Ignore[*hotelv1.Attachments](), "hotel.v1.Attachments.by_name contains"},
+		"as the event itself": {decider.Ignore[*anypb.Any](), "it uses the message google.protobuf.Any"},
+		"with extensions":     {decider.Ignore[*descriptorpb.FileOptions](), "FileOptions permits extensions"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := aggregates.TypeOf(decider.New[state]("note", handleNothing[state, *hotelv1.Note](), test.option))

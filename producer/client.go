@@ -127,9 +127,12 @@ func WithAllStates() CommandOption {
 // command was decided. The rejection's code comes from the handler, such as "ticket_not_open", or from the processor,
 // such as [CodeVersionConflict].
 //
-// After [event.ErrInvalid] or [event.ErrUnavailable], the command was not stored. After [event.ErrOutcomeUnknown], it
-// may have been stored: retry with the same ID, which is in the Result's CommandID. The first two errors, and a
+// After [event.ErrInvalid] or [event.ErrUnavailable], this attempt has had no effect. After [event.ErrOutcomeUnknown],
+// it may have had one: retry with the same ID, which is in the Result's CommandID. The first two errors, and a
 // rejection by cqrsflow.Prepare, say nothing about earlier attempts with that ID.
+//
+// During a rolling update, the processor may lack the command, one of its fields, its permission or an event of its
+// stream. That is no rejection: the error wraps [event.ErrUnavailable], and the next release decides a retry.
 //
 // If ctx is the context of a subscriber's handler, the command is a consequence of the handler's event, like the
 // command of a reactor: it continues the event's correlation ID, metadata and trace, and a caller who awaits an event
@@ -147,8 +150,9 @@ func WithAllStates() CommandOption {
 // A subscriber cannot act on a rejection, because a retry of its event may get the command accepted. So Do cancels the
 // handler's context, and returns an error that is no [*event.Rejection]. All further commands of the call fail. The
 // event waits for a retry if the handler returns that error and the subscriber has RetryFor. Otherwise, or if no retry
-// can succeed, as after [CodeStreamDeleted], the event becomes a dead letter. A version conflict, and a failure that a
-// rolling update can cause, need no RetryFor. To compensate for a refusal, let the aggregate record it as an event.
+// can succeed, as after [CodeStreamDeleted], the event becomes a dead letter. A version conflict needs no RetryFor.
+// After a failure that a rolling update can cause, the event waits without a limit. To compensate for a refusal, let
+// the aggregate record it as an event.
 func (c *Client[S]) Do(
 	ctx context.Context,
 	stream event.StreamID,
@@ -339,14 +343,15 @@ func (c *Client[S]) exchange(
 
 	// Other errors of the state are ignored, because they would make an accepted command appear to have failed.
 	state, stateErr := c.State(outcome.Public())
-	_, isOtherService := c.publisher.(*publisher.KafkaTransport)
-	if errors.Is(stateErr, wire.ErrUnknownField) && !isOtherService {
+	if errors.Is(stateErr, wire.ErrUnknownField) && !c.isOfOtherService() {
 		return result, last, fmt.Errorf("%w: its state: %w", event.ErrOutcomeUnknown, stateErr)
 	}
 
 	result.Outcome = outcome.Public()
 	result.State = state
 	switch {
+	case c.isReleaseMismatch(&cmd, &outcome):
+		return result, last, outcome.MismatchError()
 	case outcome.Kind != event.Accepted:
 		return result, last, rejectionOf(outcome)
 	case err == nil && events != nil && last.Kind != event.Accepted:
@@ -354,6 +359,23 @@ func (c *Client[S]) exchange(
 	}
 
 	return result, last, err
+}
+
+// isOfOtherService reports whether the client uses a Publisher, and so is not a part of the application.
+func (c *Client[S]) isOfOtherService() bool {
+	_, isKafka := c.publisher.(*publisher.KafkaTransport)
+	return isKafka
+}
+
+// isReleaseMismatch is like the method of the outcome, but excludes the mistakes that no deployment corrects.
+func (c *Client[S]) isReleaseMismatch(cmd *wire.Command, outcome *wire.Outcome) bool {
+	if !outcome.IsReleaseMismatch() {
+		return false
+	}
+
+	_, isOfAggregate := c.typ.CommandOf(cmd.Type)
+	cannotPrepare := outcome.Code == wire.CodeNotPrepared && c.isOfOtherService()
+	return isOfAggregate && !cannotPrepare
 }
 
 // complete applies the options to a command, sets its ID, and returns its encoded body. isClaimed is true if the ID

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
@@ -62,4 +63,45 @@ func TestAnApplicationGetsNoStateThatItKnowsOnlyInPart(t *testing.T) {
 	_, err = client.Do(t.Context(), "o-1", &orderv1.PayOrder{})
 	require.ErrorIs(t, err, event.ErrOutcomeUnknown)
 	require.ErrorContains(t, err, "field 77")
+}
+
+// deciding gives every command the same outcome.
+type deciding struct {
+	failing
+	outcome wire.Outcome
+}
+
+func (d deciding) Do(context.Context, wire.Command, string, string, []byte) (wire.Outcome, error) {
+	return d.outcome, nil
+}
+
+func TestAReleaseMismatchIsNoRejection(t *testing.T) {
+	send := func(kind event.Kind, code string, command proto.Message) error {
+		var publisher producer.Publisher
+		outcome := wire.Outcome{Aggregate: "order", Kind: kind, Code: code}
+		hidden.Set[transport.Transport](&publisher, deciding{outcome: outcome})
+		client, err := producer.NewClient(&publisher, order.Aggregate)
+		require.NoError(t, err)
+
+		_, err = client.Do(t.Context(), "o-1", command)
+		return err
+	}
+
+	for code, kind := range map[string]event.Kind{
+		wire.CodeUnknownCommand: event.Invalid,
+		wire.CodeUnknownField:   event.Invalid,
+		wire.CodeNotPrepared:    event.Invalid,
+		wire.CodeStreamTooNew:   event.Invalid,
+		wire.CodePoliciesDiffer: event.Denied,
+	} {
+		err := send(kind, code, &orderv1.PayOrder{})
+		require.ErrorIs(t, err, event.ErrUnavailable, code)
+		require.NotErrorAs(t, err, new(*event.Rejection), code)
+
+		err = send(event.Rejected, code, &orderv1.PayOrder{})
+		require.ErrorAs(t, err, new(*event.Rejection), "a handler's own code %s", code)
+	}
+
+	err := send(event.Invalid, wire.CodeUnknownCommand, &orderv1.OrderPaid{})
+	require.ErrorAs(t, err, new(*event.Rejection), "a message that is no command in the sender's release either")
 }

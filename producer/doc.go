@@ -13,8 +13,8 @@
 //   - The error is nil: the command was accepted.
 //   - The error is an [*event.Rejection]: the command was not accepted. Its code comes from the aggregate's handler, or
 //     is one of this package's constants, such as [CodeVersionConflict].
-//   - Any other error means that no outcome was received. After [event.ErrUnavailable], the command was not stored.
-//     After [event.ErrOutcomeUnknown], it may have been stored.
+//   - Any other error means that no decision was received. After [event.ErrUnavailable], this attempt has had no
+//     effect. After [event.ErrOutcomeUnknown], it may have had one.
 //
 // It is safe to send a command again with the same ID (see [WithID]). The processor recognizes the repetition, and does
 // not append the events again.

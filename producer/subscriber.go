@@ -29,6 +29,8 @@ func errorForSubscriber(caused *causation.Call, kind event.Kind, err error) erro
 
 	rejection, isRejection := errors.AsType[*event.Rejection](err)
 	switch {
+	case errors.Is(err, wire.ErrReleaseMismatch) && kind != 0:
+		return caused.Refuse(err)
 	case !isRejection && errors.Is(err, event.ErrInvalid):
 		return causation.Final(err)
 	case !isRejection:
@@ -64,10 +66,11 @@ func showsThatIDIsUnused(kind event.Kind, code string) bool {
 }
 
 var (
-	// transientCodes end when the next call reads another version, or with a rolling update or the rotation of a key.
+	// transientCodes end when the next call reads another version, with the rotation of a key, or with the release that
+	// corrects a bug.
 	transientCodes = []string{
 		wire.CodeVersionConflict, wire.CodePrincipalExpired, wire.CodePrincipalInvalid, wire.CodeUnknownCommand,
-		wire.CodeUnknownField, wire.CodeNotPrepared, wire.CodeStreamUndecodable,
+		wire.CodeStreamUndecodable,
 	}
 	// lastingCodes do not depend on a state that can change.
 	lastingCodes = []string{

@@ -3,6 +3,7 @@
 package random_test
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"net/http"
@@ -44,13 +45,22 @@ func (r *run) attempt(p *process, req request) (harness.Response, error) {
 func (r *run) insist(firstProcess int, req request) (resp harness.Response, attempts int) {
 	for attempts = 1; ; attempts++ {
 		resp, err := r.attempt(r.processes[(firstProcess+attempts-1)%processCount], req)
-		if err == nil && isDefinite(resp) {
+		if err == nil && (isDefinite(resp) || r.outlastsCaller(resp, attempts)) {
 			return resp, attempts
 		}
 		if !r.backOff(attempts) {
 			return harness.Response{}, 0
 		}
 	}
+}
+
+// outlastsCaller reports whether a caller gives up on a command for which the processor's release is too old. After a
+// rollback, that lasts until the operator rolls forward, which can be at the end of the run.
+func (r *run) outlastsCaller(resp harness.Response, attempts int) bool {
+	const patience = 4
+	isFromProcessor := bytes.Contains(resp.Body, []byte(`"outcome":"invalid"`))
+	isMismatch := resp.Status == http.StatusServiceUnavailable && isFromProcessor
+	return isMismatch && attempts >= patience && hasRolledBack(r.journal.read())
 }
 
 // backOff pauses after a failed attempt, and reports whether the run continues.

@@ -19,7 +19,7 @@ func checkResponses(f facts, log eventLog) error {
 	var errs []error
 	for _, c := range f.calls {
 		// Another release may lack the command, or one of its fields.
-		isOfOtherRelease := []string{"not_found", "unknown_command", "malformed_request", "stream_undecodable"}
+		isOfOtherRelease := []string{"not_found", "unknown_command", "malformed_request", "unavailable"}
 		if c.refusal == "" || slices.Contains(isOfOtherRelease, c.refusal) {
 			continue
 		}

@@ -42,7 +42,7 @@ func (r *run) failOneEvent(p plan) error {
 			return checkOnlyOneStreamWaits(string(deliveries), failingRef, healthyRef)
 		}},
 	} {
-		if !r.adjust(s, credit.to, credit.ref, 1) { // After a rollback, the account may be undecodable.
+		if !r.adjust(s, credit.to, credit.ref, 1) { // After a rollback, the account may be too new.
 			r.logf("the law %q is not checked, because %v accepts no credit", lawStreams, credit.to)
 			return context.Cause(r.ctx)
 		}

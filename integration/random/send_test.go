@@ -101,8 +101,8 @@ func isExpectedRefusal(f facts, verb string, resp harness.Response) bool {
 		return verb == "order" && f.performedAny("update", "rollback")
 	case "internal":
 		return verb == "transfer" && f.performedAny("defect")
-	case "stream_undecodable":
-		return f.performedAny("update", "rollback")
+	case "unavailable": // see outlastsCaller
+		return hasRolledBack(f)
 	default:
 		return false
 	}

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Row is a job of a subscriber or an inbound topic, as package jobqueue stores it. Backups contain its JSON.
@@ -142,9 +143,14 @@ func (r Row) pause(err error, now time.Time, remaining time.Duration) time.Durat
 		return min(max(delayed.RetryDelay(), MinPause), maxDelay)
 	}
 
+	doublings := r.Attempts - 1
+	if errors.Is(err, wire.ErrReleaseMismatch) {
+		doublings /= wire.MismatchAttemptsPerDoubling
+	}
+
 	// After an operator's retry, the job has many attempts, but its pauses begin anew.
 	waited := max(now.Sub(r.Since), MinPause)
-	return min(backoff.Pause(MinPause, MaxPause, r.Attempts-1), waited, remaining)
+	return min(backoff.Pause(MinPause, MaxPause, doublings), waited, remaining)
 }
 
 // Printable makes an error message safe for PostgreSQL and for terminals. The message may quote a foreign record.

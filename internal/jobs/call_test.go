@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestAfterAnAttempt(t *testing.T) {
@@ -44,6 +45,16 @@ func TestAfterAnAttempt(t *testing.T) {
 				assert.Equal(t, tc.pause, job.RetryAt.Sub(now))
 			}
 		})
+	}
+}
+
+func TestAJobContinuesSoonAfterAReleaseMismatch(t *testing.T) {
+	began := time.Unix(1_000_000, 0)
+	job := Row{State: Waiting, Since: began}
+	for now := began; now.Before(began.Add(30 * time.Second)); now = job.RetryAt {
+		job = job.After(Result{Unavailable, wire.ErrReleaseMismatch}, now, time.Second)
+		require.Equal(t, Waiting, job.State)
+		require.LessOrEqual(t, job.RetryAt.Sub(now), 8*time.Second)
 	}
 }
 

@@ -24,13 +24,20 @@ const (
 	CodeEventTooLarge = "event_too_large"
 	// CodeInternal means that the command could not be decided, usually because a handler failed or panicked.
 	CodeInternal = "internal"
-	// CodeStreamUndecodable means that the stream contains an event that cannot be decoded, or that such a
-	// stream may have the unique value that the command needs.
+	// CodeStreamTooNew means that the command needs a stream with an event type, a field or an enum value that the
+	// processor's release does not know. That is the command's own stream, another stream of its transaction, or a
+	// stream that may have a unique value that the command needs.
+	CodeStreamTooNew = "stream_too_new"
+	// CodeStreamUndecodable is like CodeStreamTooNew for a stream that is damaged, or on which an upcaster or an event
+	// handler fails.
 	CodeStreamUndecodable = "stream_undecodable"
 	// CodeStreamDeleted means that the stream has been deleted (see decider.Delete).
 	CodeStreamDeleted = "stream_deleted"
 	// CodePermissionDenied means that the authorization policies do not allow the command.
 	CodePermissionDenied = "permission_denied"
+	// CodePoliciesDiffer replaces CodePermissionDenied if the sending process has other policies than the processor
+	// (see Command.Policies).
+	CodePoliciesDiffer = "policies_differ"
 	// CodePrincipalInvalid means that the command's signature could not be verified.
 	CodePrincipalInvalid = "principal_invalid"
 	// CodePrincipalExpired means that the signature had expired when the command reached the log. The same command can

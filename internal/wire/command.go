@@ -73,6 +73,9 @@ type Command struct {
 	// Prepared identifies the fields of the body that cqrsflow.Prepare has filled in, or is empty. The application's
 	// process sets it, and it counts only if the signature covers it.
 	Prepared string
+	// Policies is the checksum of the sending process's policies, or empty. It permits nothing, and is therefore not
+	// signed: it only turns the code of a denial into CodePoliciesDiffer.
+	Policies string
 	// Principal is the user or service that sent the command, or empty for an anonymous sender. The processor derives
 	// it from Auth.
 	Principal string

@@ -54,6 +54,10 @@ func LazyPublisher(env *process.Env, logs []string, observer Observer) (Publishe
 		Tracer:    env.Tracer,
 		Logger:    env.Log,
 	}
+	if env.Policies != nil {
+		lazy.cfg.PoliciesChecksum = env.Policies.Checksum
+	}
+
 	env.Group.Defer("publisher", lazy.close)
 	return lazy.get, env.Register(measured.collectors()...)
 }

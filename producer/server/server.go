@@ -114,6 +114,7 @@ func processorConfig(ctx context.Context, env *process.Env, role Config) (proces
 	}
 	if env.Policies != nil {
 		cfg.Authorize = Authorizer{Policies: env.Policies}
+		cfg.PoliciesChecksum = env.Policies.Checksum
 	}
 
 	if role.Vault == nil {

@@ -84,7 +84,12 @@ func (a *attemptState) addOutcome(outcome *wire.Outcome, now time.Time) {
 		a.appendedUntil = outcome.Version
 	}
 
-	a.next = now.Add(min(sweepInterval<<min(a.repeats, maxDoublings), maxResendDelay))
+	maxDelay := maxResendDelay
+	if outcome.IsReleaseMismatch() {
+		maxDelay = maxMismatchDelay
+	}
+
+	a.next = now.Add(min(sweepInterval<<min(a.repeats, maxDoublings), maxDelay))
 	a.hasFailed = outcome.Code == wire.CodeInternal || outcome.Code == wire.CodeOutsideKey ||
 		outcome.Code == wire.CodeDeadlineUnchanged
 	a.decided++

@@ -127,3 +127,10 @@ func TestAFailedCommandIsReportedAtOnce(t *testing.T) {
 	stream.run(t, 2, process)
 	require.Contains(t, stream.logs.String(), "streams stay due")
 }
+
+func TestADeadlineIsMetSoonAfterAReleaseMismatch(t *testing.T) {
+	now := time.Unix(1_000_000, 0)
+	attempt := attemptState{repeats: maxDoublings}
+	attempt.addOutcome(&wire.Outcome{Kind: event.Invalid, Code: wire.CodeStreamTooNew}, now)
+	require.True(t, attempt.maySend(now.Add(10*time.Second)))
+}

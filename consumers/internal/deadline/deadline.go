@@ -118,6 +118,9 @@ const (
 	sweepInterval = time.Second
 	// maxResendDelay is the longest pause before a command that left its stream due is sent again.
 	maxResendDelay = time.Minute
+	// maxMismatchDelay replaces maxResendDelay while the processor runs another release, so that the command is decided
+	// soon after the processor has been replaced.
+	maxMismatchDelay = 10 * time.Second
 	// maxDoublings limits the exponent of that pause, so that the computation cannot overflow.
 	maxDoublings = 10
 	// pageSize is the number of rows that are read at a time, and the maximum number of commands in flight.

@@ -46,7 +46,8 @@ func classify(err error) errorClass {
 	switch {
 	case usercode.ResultOf(err) == usercode.DeadLetter:
 		return classData
-	case errors.Is(err, consumers.ErrLater), errors.Is(err, wire.ErrUnknownField):
+	case errors.Is(err, consumers.ErrLater), errors.Is(err, wire.ErrUnknownField),
+		errors.Is(err, wire.ErrReleaseMismatch):
 		return classUnavailable
 	case code != "":
 		return classOf(code)

@@ -2,11 +2,13 @@ package reactors
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -36,4 +38,18 @@ func TestAnInsertedCommandDoesNotChangeTheIDOfTheNextOne(t *testing.T) {
 
 	assert.Equal(t, idOfLast("withdraw"), idOfLast("deposit", "withdraw"))
 	assert.NotEqual(t, idOfLast("withdraw"), idOfLast("withdraw", "withdraw"))
+}
+
+func TestOnlyAReleaseMismatchIsSentAgainWithoutALimit(t *testing.T) {
+	var r Reactor
+	r.cfg.ResendAfter = 5 * time.Second
+	letter := record.DeadLetter{Automatic: true, ReleaseMismatch: true, DeadLetteredAt: time.Unix(1_000_000, 0)}
+	for failures, want := range map[int]time.Duration{1: 5 * time.Second, 6: 5 * time.Second, 999: 320 * time.Second} {
+		letter.Cause.Failures = failures
+		require.Equal(t, want, r.resendTime(letter).Sub(letter.DeadLetteredAt), "after %d failures", failures)
+	}
+
+	letter.ReleaseMismatch = false
+	letter.Cause.Failures = maxAutomaticResends + 1
+	require.Nil(t, r.resendTime(letter))
 }

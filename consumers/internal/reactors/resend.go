@@ -18,12 +18,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // maxAutomaticResends is how often a dead-lettered command is sent again without an operator: by default, for about an
-// hour and a half.
+// hour and a half. The limit does not apply to a release mismatch.
 const maxAutomaticResends = 10
+
+// maxMismatchDoublings limits the pause during a release mismatch: by default, to about five minutes.
+const maxMismatchDoublings = 6
 
 // deadLetteredCommands contains the reactor's dead-lettered commands. It is built from the dead-letter topics of the
 // reactor's targets. It is not safe for concurrent use.
@@ -255,12 +259,18 @@ func (r *Reactor) tombstone(command record.DeadLetter) *kgo.Record {
 // resendTime returns when a dead-lettered command is sent again, or nil if that needs an operator.
 func (r *Reactor) resendTime(c record.DeadLetter) *time.Time {
 	failures := c.Cause.Failures
-	if !c.Automatic || failures < 1 || failures > maxAutomaticResends {
+	if !c.Automatic || failures < 1 {
 		return nil
 	}
 
-	delay := r.cfg.ResendAfter << (failures - 1) // doubles with each failure
-	return new(c.DeadLetteredAt.Add(delay).UTC())
+	doublings := failures - 1
+	if c.ReleaseMismatch {
+		doublings = min(doublings/wire.MismatchAttemptsPerDoubling, maxMismatchDoublings)
+	} else if failures > maxAutomaticResends {
+		return nil
+	}
+
+	return new(c.DeadLetteredAt.Add(r.cfg.ResendAfter << doublings).UTC())
 }
 
 // resend derives commands from their events again, with the current code, and sends them in order. If some commands

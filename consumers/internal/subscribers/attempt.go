@@ -127,8 +127,8 @@ func (s *Subscriber) decode(ctx context.Context, p readmodel.Partition, recorded
 		recorded.Body, err = s.Aggregates[p.Aggregate].DecodeEvent(&recorded.Envelope)
 		return err
 	})
-	if errors.Is(err, wire.ErrUnknownField) {
-		return err
+	if errors.Is(err, event.ErrUnknownType) { // A newer release has stored the job.
+		return fmt.Errorf("%w: %w", wire.ErrReleaseMismatch, err)
 	}
 	if err != nil {
 		return consumers.DeadLetter(err)
@@ -139,12 +139,17 @@ func (s *Subscriber) decode(ctx context.Context, p readmodel.Partition, recorded
 		return errSkipped
 	}
 
-	// Another release may have stored the job.
-	if !slices.ContainsFunc(s.On, func(h subscriber.Handler) bool { return h.Event == codec.Name(body) }) {
+	if slices.ContainsFunc(s.On, func(h subscriber.Handler) bool { return h.Event == codec.Name(body) }) {
+		return nil
+	}
+
+	// Another release has stored the job. An erasure must not wait unnoticed, because its receipt is pending.
+	if codec.Name(body) == personal.ForgottenType {
 		return consumers.DeadLetter(runner.ErrNoHandler)
 	}
 
-	return nil
+	return fmt.Errorf("%w: this release has no handler for the event, so the job waits for a release that has one, "+
+		"unless you drop it", wire.ErrReleaseMismatch)
 }
 
 // complete gives a job its retry key, and a copy of its record, which saves a request to Kafka for each call. The

@@ -166,6 +166,20 @@ func TestARefusalDuringAnUpdateIsRetried(t *testing.T) {
 	assert.Equal(t, []event.StreamID{"target"}, b.paid())
 }
 
+func TestAReleaseMismatchOutlastsRetryFor(t *testing.T) {
+	t.Parallel()
+	f, b := newFixture(t), newBank(t)
+	b.answer = func(wire.Command) wire.Outcome {
+		b.answer = nil
+		return wire.Outcome{Kind: event.Denied, Code: wire.CodePoliciesDiffer}
+	}
+	b.hasRejected = true
+	w := calling(func(ctx context.Context, _ int32) error { return b.pay(ctx, "target") })
+	w.retryFor = time.Nanosecond
+	f.finish(w)
+	assert.Equal(t, []event.StreamID{"target"}, b.paid())
+}
+
 // The first call sends one command and fails. Its retry sends another one, which the processor does not carry out.
 func TestADifferentCommandInARetryIsADeadLetter(t *testing.T) {
 	for name, tc := range map[string]struct {

@@ -279,17 +279,38 @@ func TestExpiredSignatureIsUnavailable(t *testing.T) {
 
 // Over HTTP, a command gets these codes only during a rolling update, so it may be sent again.
 func TestAProcessorOfAnotherReleaseIsUnavailable(t *testing.T) {
-	for _, code := range []string{"not_prepared", "unknown_field"} {
+	for code, kind := range map[string]event.Kind{
+		"not_prepared":    event.Invalid,
+		"unknown_field":   event.Invalid,
+		"unknown_command": event.Invalid,
+		"stream_too_new":  event.Invalid,
+		"policies_differ": event.Denied,
+	} {
 		t.Run(code, func(t *testing.T) {
 			f := newFixture(t)
 			f.processor.override = func(c wire.Command, _, _ string, _ []byte) (wire.Outcome, error) {
-				return wire.Outcome{Kind: event.Invalid, Code: code, CommandID: c.ID}, nil
+				return wire.Outcome{Kind: kind, Code: code, CommandID: c.ID}, nil
 			}
 
-			response := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}").want(503)
+			response := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}", "Idempotency-Key", "k-1").want(503)
+			if response.problem().EarlierAttempts != "unknown" {
+				t.Errorf("got %s, want the member earlierAttempts", response.body)
+			}
 			if response.header.Get("Retry-After") == "" {
 				t.Errorf("got the headers %v, want Retry-After", response.header)
 			}
 		})
+	}
+}
+
+func TestACommandToADamagedStreamIsAServerError(t *testing.T) {
+	f := newFixture(t)
+	f.processor.override = func(c wire.Command, _, _ string, _ []byte) (wire.Outcome, error) {
+		return wire.Outcome{Kind: event.Rejected, Code: wire.CodeStreamUndecodable, CommandID: c.ID}, nil
+	}
+
+	problem := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}").want(500).problem()
+	if problem.Code != wire.CodeStreamUndecodable || problem.Version != nil {
+		t.Errorf("got %+v, want stream_undecodable without a version", problem)
 	}
 }

@@ -682,9 +682,16 @@ func TestReadFailures(t *testing.T) {
 		{
 			"undecodable",
 			"/v1/orders/o1/state",
-			&readstore.EventError{Version: 7, Type: "order.v9.X", Err: event.ErrUnknownType},
+			&readstore.EventError{Version: 7, Type: "order.v9.X", Err: event.ErrUndecodable},
 			500,
 			"undecodable_event",
+		},
+		{
+			"an event of a newer release",
+			"/v1/orders/o1/state",
+			&readstore.EventError{Version: 7, Type: "order.v9.X", Err: event.ErrUnknownType},
+			503,
+			"unavailable",
 		},
 		{
 			"gap",

@@ -87,5 +87,5 @@ func TestUnknownFieldsSurviveARestore(t *testing.T) {
 
 	target.startProcessor(t.TempDir())
 	outcome := target.send("", "purse/a", &schoolv1.Transfer{To: "b", Amount: 1})
-	require.Equal(t, wire.CodeStreamUndecodable, outcome.Code, "the processor must not decide on that stream")
+	require.Equal(t, wire.CodeStreamTooNew, outcome.Code, "the processor must not decide on that stream")
 }

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -20,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
@@ -96,6 +99,7 @@ func (c *Publish) Run(env *Env) error {
 		return err
 	}
 
+	contentType, body := encodeBody(aggregate, commandType.Type, body)
 	metadata, err := wire.ParseMetadata(strings.Join(c.Metadata, ","))
 	if err != nil {
 		return UsageErrorf("--metadata: %w", err)
@@ -150,7 +154,7 @@ func (c *Publish) Run(env *Env) error {
 		}
 
 		if c.Wait <= 0 {
-			receipt, err := publisher.Publish(env.Ctx, cmd, aggregate.Name, "application/json", body)
+			receipt, err := publisher.Publish(env.Ctx, cmd, aggregate.Name, contentType, body)
 			if err != nil {
 				return err
 			}
@@ -167,10 +171,10 @@ func (c *Publish) Run(env *Env) error {
 
 		var outcome, awaited wire.Outcome
 		if len(c.Await) == 0 {
-			outcome, err = publisher.Do(waitCtx, cmd, aggregate.Name, "application/json", body)
+			outcome, err = publisher.Do(waitCtx, cmd, aggregate.Name, contentType, body)
 		} else {
 			until := transport.Until{Events: c.Await, Types: env.Program.Types, History: env.historyLookup(settings)}
-			outcome, awaited, err = publisher.Await(waitCtx, cmd, aggregate.Name, "application/json", body, until)
+			outcome, awaited, err = publisher.Await(waitCtx, cmd, aggregate.Name, contentType, body, until)
 		}
 
 		if err != nil {
@@ -238,8 +242,24 @@ func (c *Publish) readBody(env *Env) ([]byte, error) {
 	return []byte(c.Body), nil
 }
 
+// encodeBody converts a command's JSON to protobuf, as the HTTP API does. In JSON, a processor of an older release
+// would take a new field for a misspelt one. Invalid JSON stays as it is, so that its outcome describes the mistake.
+func encodeBody(aggregate *aggregates.Type, commandType string, text []byte) (contentType string, body []byte) {
+	decoded, err := aggregate.Codec.DecodeCommand(commandType, codec.ContentTypeJSON, text)
+	if err != nil {
+		return codec.ContentTypeJSON, text
+	}
+
+	body, err = codec.Marshal(decoded.(proto.Message))
+	if err != nil {
+		return codec.ContentTypeJSON, text
+	}
+
+	return codec.ContentTypeProtobuf, body
+}
+
 // printOutcome prints the outcome of the command and, with --await, the outcome that ended the wait. It returns Failed
-// if either outcome is unsuccessful.
+// if either outcome is unsuccessful, unless repeating the command can help.
 func (c *Publish) printOutcome(env *Env, outcome, awaited wire.Outcome) error {
 	out := env.describeOutcome(outcome)
 	if awaited.Kind != 0 {
@@ -249,6 +269,11 @@ func (c *Publish) printOutcome(env *Env, outcome, awaited wire.Outcome) error {
 
 	if err := c.printResult(env, out); err != nil {
 		return err
+	}
+
+	if outcome.IsReleaseMismatch() {
+		return fmt.Errorf("%w\nRepeat the command with --id %s when the processors run this release",
+			wire.ErrReleaseMismatch, outcome.CommandID)
 	}
 
 	awaitedFailed := awaited.Kind > event.Accepted // Kind is 0 without --await, and unsuccessful kinds follow Accepted.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -184,6 +185,11 @@ func EventOf(typ *aggregates.Type, recorded *readstore.Event) Event {
 	// The event counts as unreadable until its body has been rendered.
 	out.Type = TypeUnreadable
 	out.Recorded = recorded.Type
+	if errors.Is(recorded.Err, event.ErrUnknownType) {
+		out.Problem = NewProblem(CodeUnavailable, fmt.Sprintf(
+			"The event, which has the type %s, is of a newer release than this server. Try again.", recorded.Type))
+		return out
+	}
 	if recorded.Err != nil {
 		out.Problem = NewProblem(CodeUndecodable,
 			fmt.Sprintf("This version of the server cannot read the event, which has the type %s.", recorded.Type))

@@ -52,9 +52,11 @@ func MalformedKey(field, message string) *Problem {
 }
 
 // NoteEarlierAttempts completes the problem of a request with an idempotency key. Only the processor knows whether the
-// key has been used, so any other refusal says nothing about that.
+// key has been used, so any other refusal says nothing about that. Nor does a 503 of the processor, which may not
+// recognize the repetition of a command that another release has accepted.
 func (p *Problem) NoteEarlierAttempts() {
-	if p.Outcome == "" && p.Accepted == nil && p.Code != CodeUnknownOutcome && !p.isAboutKey {
+	isDecided := p.Outcome != "" && p.Status != http.StatusServiceUnavailable
+	if !isDecided && p.Accepted == nil && p.Code != CodeUnknownOutcome && !p.isAboutKey {
 		p.EarlierAttempts, p.Detail = httpserver.WithEarlierAttempts(p.Detail)
 	}
 }
@@ -251,15 +253,21 @@ var ProblemKinds = []ProblemKind{
 		"The transaction uses an aggregate type that is not in its consistency boundary. This is a bug in the " +
 			"application. Nothing was changed.",
 	},
-	{CodeUndecodable, 500, "Undecodable event", "This version of the server cannot read an event of the stream."},
+	{
+		CodeUndecodable,
+		500,
+		"Undecodable event",
+		"An event of the stream is damaged, or the application fails on it. For a command, the code is " +
+			"stream_undecodable.",
+	},
 	{CodeIncomplete, 500, "History incomplete", "Events of the stream are missing from the history."},
 	{"bad_gateway", 502, "Bad gateway", "A server behind the gateway returned a response that cannot be forwarded."},
 	{
 		CodeUnavailable,
 		503,
 		"Unavailable",
-		"A required server or index cannot be used at present. If the request was a command, it was not published. " +
-			"Send it again.",
+		"A required server or index cannot be used at present, or a rolling update is in progress. If the request " +
+			"was a command, this attempt has had no effect. Send it again with the same Idempotency-Key.",
 	},
 	{
 		CodeBehind,
@@ -361,7 +369,7 @@ func ProblemOf(err error) *Problem {
 		return NewProblem(CodeNotYet, "The aggregate exists, but not at that version or time.")
 	case errors.Is(err, event.ErrNotFound):
 		return NewProblem(CodeNotFound, "Nothing has that ID.")
-	case errors.As(err, &undecodable):
+	case errors.As(err, &undecodable) && !undecodable.IsTooNew(): // Explain has made a Failure of the others.
 		return NewProblem(CodeUndecodable,
 			fmt.Sprintf("This version of the server cannot read event %d of the stream, of type %s.",
 				undecodable.Version, undecodable.Type))

@@ -7,6 +7,10 @@ import (
 
 // ProblemOfOutcome returns the problem for a command that was not accepted.
 func ProblemOfOutcome(outcome wire.Outcome) *Problem {
+	if outcome.IsReleaseMismatch() {
+		return NewProblem(CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
+	}
+
 	var code string // selects the status and the title
 	switch outcome.Kind {
 	case event.Rejected:
@@ -14,10 +18,6 @@ func ProblemOfOutcome(outcome wire.Outcome) *Problem {
 	case event.Conflict:
 		code = CodeConflict
 	case event.Invalid:
-		if isReleaseMismatch(outcome.Code) {
-			return NewProblem(CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
-		}
-
 		code = invalidProblemCode(outcome.Code)
 	case event.Denied:
 		if outcome.Code == wire.CodePrincipalExpired { // the command waited too long in this process
@@ -41,6 +41,10 @@ func ProblemOfOutcome(outcome wire.Outcome) *Problem {
 // ProblemOfRejection returns the problem for a rejection that a producer.Client has returned. A rejection lacks the
 // kind of its outcome, so the kind is derived from the code.
 func ProblemOfRejection(rejection *event.Rejection) *Problem {
+	if rejection.Code == CodeUnknownCommand { // For a release mismatch, the client would have returned no rejection.
+		return NewProblem(CodeUnknownCommand, rejection.Message)
+	}
+
 	outcome := wire.Outcome{Kind: event.Rejected, Code: rejection.Code, Message: rejection.Message}
 	switch code := rejection.Code; {
 	case code == wire.CodeVersionConflict:
@@ -48,7 +52,7 @@ func ProblemOfRejection(rejection *event.Rejection) *Problem {
 	case code == wire.CodePermissionDenied, code == wire.CodePrincipalInvalid,
 		code == wire.CodePrincipalExpired:
 		outcome.Kind = event.Denied
-	case code == invalidProblemCode(code), code == wire.CodeInvalidDataSubject, isReleaseMismatch(code):
+	case code == invalidProblemCode(code), code == wire.CodeInvalidDataSubject:
 		outcome.Kind = event.Invalid
 	}
 
@@ -57,17 +61,13 @@ func ProblemOfRejection(rejection *event.Rejection) *Problem {
 	return problem
 }
 
-// isReleaseMismatch reports whether the code of an outcome shows that the processor runs another release than this
-// process.
-func isReleaseMismatch(outcomeCode string) bool {
-	return outcomeCode == wire.CodeNotPrepared || outcomeCode == wire.CodeUnknownField
-}
-
 // rejectedProblemCode returns the kind of problem for the code of a rejected command.
 func rejectedProblemCode(outcomeCode string) string {
 	switch outcomeCode {
 	case wire.CodeInternal: // the aggregate failed; no business rule rejected the command
 		return CodeInternal
+	case wire.CodeStreamUndecodable:
+		return CodeUndecodable
 	case CodeOutsideBoundary:
 		return outcomeCode
 	default:
@@ -78,7 +78,7 @@ func rejectedProblemCode(outcomeCode string) string {
 // invalidProblemCode returns the kind of problem for the code of an invalid command.
 func invalidProblemCode(outcomeCode string) string {
 	switch outcomeCode {
-	case CodeReused, CodeUnknownCommand, CodeMalformedCommand, CodeWrongPartition,
+	case CodeReused, CodeMalformedCommand, CodeWrongPartition,
 		CodeEventTooLarge, CodeNoTenant, CodeStepOnly, CodeOutsideKey:
 		return outcomeCode
 	default:

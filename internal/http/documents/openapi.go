@@ -462,7 +462,7 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 	}
 	problems := []string{
 		api.CodeRejected, api.CodeConflict, api.CodeTooLarge, api.CodeMediaType, api.CodeInvalid,
-		api.CodeReused, api.CodeUnknownOutcome,
+		api.CodeReused, api.CodeUndecodable, api.CodeUnknownOutcome,
 	}
 	if commandType.Transaction {
 		op.Description = strings.TrimSpace(about +

@@ -22,7 +22,7 @@ func (e *Encoder) Command(
 	mediaType string,
 	data []byte,
 ) *kgo.Record {
-	const maxHeaders = 25
+	const maxHeaders = 26
 	e.reserve(maxHeaders, 2*maxNumber+2*maxTime)
 	firstHeader := len(e.headers.cur)
 	e.addText(hID, command.ID)
@@ -41,6 +41,7 @@ func (e *Encoder) Command(
 	e.addText(hTraceParent, command.TraceParent)
 	e.addText(hMetadata, command.Metadata.String())
 	e.addText(hPrepared, command.Prepared)
+	e.addText(hPolicies, command.Policies)
 	if command.Auth != "" {
 		e.addText(hAuth, command.Auth)
 	} else if !command.OmitsAuth {
@@ -153,7 +154,7 @@ func ParseCommand(
 			}
 
 			command.ExpectedVersion = new(event.Version(value))
-		case hCausationID, hCorrelationID, hTraceParent, hOrigin, hDeadline, hPrepared:
+		case hCausationID, hCorrelationID, hTraceParent, hOrigin, hDeadline, hPrepared, hPolicies:
 			if len(hdr.Value) > maxText {
 				malformed(hdr.Key, hdr.Value, "at most 256 bytes")
 				continue
@@ -172,6 +173,8 @@ func ParseCommand(
 				command.Deadline = string(hdr.Value)
 			case hPrepared:
 				command.Prepared = string(hdr.Value)
+			case hPolicies:
+				command.Policies = names.intern(hdr.Value)
 			}
 		case hMetadata:
 			var metadataErr error

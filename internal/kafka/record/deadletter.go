@@ -59,6 +59,8 @@ type DeadLetter struct {
 	Reason  string `json:"reason"`
 	// Automatic permits retries that no operator has requested.
 	Automatic bool `json:"automatic,omitempty"`
+	// ReleaseMismatch is wire.Outcome.IsReleaseMismatch of the last attempt. The automatic retries then have no limit.
+	ReleaseMismatch bool `json:"releaseMismatch,omitempty"`
 	// ReadAgain is wire.Command.ReadAgain for the retries of the command.
 	ReadAgain bool `json:"readAgain,omitempty"`
 	// Unverified is true if the command had no valid signature, so that anybody may have named its cause. It is stored

@@ -46,6 +46,7 @@ const (
 	hAwaitedEvents   = "cqrs-awaited-events"
 	hMetadata        = "cqrs-metadata"
 	hPrepared        = "cqrs-prepared"
+	hPolicies        = "cqrs-policies"
 	hOutcome         = "cqrs-outcome"
 	hCode            = "cqrs-code"
 )

@@ -2,6 +2,7 @@ package readstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -76,8 +77,11 @@ type EventError struct {
 
 // Error names the event, and describes the problem.
 func (e *EventError) Error() string {
-	return fmt.Sprintf("state of %s/%s at version %d (%s): %v", e.Aggregate, e.Stream, e.Version, e.Type, e.Err)
+	return fmt.Sprintf("stream %s/%s at version %d (%s): %v", e.Aggregate, e.Stream, e.Version, e.Type, e.Err)
 }
+
+// IsTooNew reports whether a newer release has written the event. Otherwise, the event is damaged.
+func (e *EventError) IsTooNew() bool { return errors.Is(e.Err, event.ErrUnknownType) }
 
 // Unwrap returns Err.
 func (e *EventError) Unwrap() error { return e.Err }

@@ -11,10 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// Explain converts an error of PostgreSQL into a *readoptions.Failure, which tells the caller of a query what has
-// failed. It returns any other error unchanged, as well as a cancellation and an error that is already explained.
+// Explain converts an error of PostgreSQL, or about an event of a newer release, into a *readoptions.Failure, which
+// tells the caller of a query what has failed. It returns any other error unchanged, as well as a cancellation and an
+// error that is already explained.
 func Explain(err error) error {
 	if err == nil || isExplained(err) || errors.Is(err, context.Canceled) {
 		return err
@@ -52,6 +54,10 @@ func isExplained(err error) bool {
 // diagnose returns a nil category if it does not know the cause. The SQLSTATEs are from appendix A of PostgreSQL's
 // documentation.
 func diagnose(err error) (detail string, category error) {
+	if unreadable, ok := errors.AsType[*EventError](err); ok && unreadable.IsTooNew() {
+		return "The request needs an event of a newer release than this server.", wire.ErrReleaseMismatch
+	}
+
 	code := pg.SQLState(err)
 	switch code {
 	case "57014": // query_canceled: only the message tells pg_cancel_backend from statement_timeout

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -97,9 +99,26 @@ func (e *Engine) activate(sources []Source) error {
 		return err
 	}
 
+	set.checksum = checksumOf(sources, e.cfg.Anonymous)
 	e.set.Store(set)
 	return nil
 }
+
+// checksumOf implements Engine.Checksum. It omits the names of the files, because processes can have the same files in
+// different folders.
+func checksumOf(sources []Source, anonymousRoles []string) string {
+	const checksumBytes = 8
+	hash := sha256.New()
+	for _, source := range sources {
+		fmt.Fprintf(hash, "%q", source.Text)
+	}
+
+	fmt.Fprintf(hash, "%q", slices.Sorted(slices.Values(anonymousRoles)))
+	return hex.EncodeToString(hash.Sum(nil)[:checksumBytes])
+}
+
+// Checksum identifies the current policies and the roles of anonymous principals, as 16 hexadecimal digits.
+func (e *Engine) Checksum() string { return e.set.Load().checksum }
 
 // Run watches the files until ctx ends, and then returns nil. If changed policies are not valid, Run logs the errors,
 // and the previous policies stay in use.

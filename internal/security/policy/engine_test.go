@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -139,4 +141,19 @@ func TestEngineFailsToStart(t *testing.T) {
 		!strings.Contains(err.Error(), "a.cedar:3: ") {
 		t.Error(err)
 	}
+}
+
+func TestTheChecksumIdentifiesThePermissions(t *testing.T) {
+	checksum := func(name, text string, anonymous ...string) string {
+		sources := []Source{{Name: name, Text: []byte(text)}}
+		e, err := New(Config{Vocabulary: vocabulary(t), BuiltIn: sources, Anonymous: anonymous})
+		require.NoError(t, err)
+		return e.Checksum()
+	}
+	const permit = `@id("all") permit (principal, action, resource);`
+	const forbid = `@id("all") forbid (principal, action, resource);`
+
+	require.Equal(t, checksum("a/all.cedar", permit), checksum("b/all.cedar", permit), "another folder")
+	require.NotEqual(t, checksum("all.cedar", permit), checksum("all.cedar", forbid), "another policy")
+	require.NotEqual(t, checksum("all.cedar", permit), checksum("all.cedar", permit, "clerk"), "an anonymous role")
 }

@@ -35,6 +35,8 @@ type Set struct {
 	tested map[string][]string
 	// anonymous contains the roles of anonymous principals.
 	anonymous []string
+	// checksum is the result of Engine.Checksum. It is empty in a Set that belongs to no Engine.
+	checksum string
 	// permitsAnonymous is computed once, because every request without credentials needs it.
 	permitsAnonymous bool
 	// scopes contains the results of Scope, which nearly every request needs, and which takes several evaluations of

@@ -12,8 +12,8 @@ import (
 )
 
 // UnknownField describes a field or an enum value in m that the schema neither declares nor reserves, such as
-// "field 3 of order.v1.Refund". It returns "" if there is none. It searches nested messages. Package decider ensures that
-// they have neither a google.protobuf.Any nor extensions. See also [IgnoreFields].
+// "field 3 of order.v1.Refund". It returns "" if there is none. It searches nested messages. Package decider ensures
+// that they have neither a google.protobuf.Any nor extensions. See also [IgnoreFields].
 func UnknownField(m proto.Message) string {
 	known := knownFieldsOf(m.ProtoReflect().Descriptor())
 	if !known.hasEnums && plain.Is(m) {

@@ -40,7 +40,7 @@ func TestUnknownField(t *testing.T) {
 			&structpb.Struct{Fields: map[string]*structpb.Value{"a": withUnknown(&structpb.Value{}, 99)}},
 			"field 99 of google.protobuf.Value",
 		},
-		"reserved":  {withUnknown(&descriptorpb.FileOptions{}, reservedInFileOptions), ""},
+		"reserved": {withUnknown(&descriptorpb.FileOptions{}, reservedInFileOptions), ""},
 		"after a reserved field": {
 			withUnknown(&descriptorpb.FileOptions{}, reservedInFileOptions, 99),
 			"field 99 of google.protobuf.FileOptions",

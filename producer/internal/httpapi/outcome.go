@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -53,7 +54,8 @@ func responseOf(outcome wire.Outcome, state []byte) response {
 	problem.CommandID = outcome.CommandID
 	problem.Outcome = outcome.Kind.String()
 	problem.Errors = outcome.Fields
-	if outcome.Kind == event.Rejected || outcome.Kind == event.Conflict {
+	hasVersion := outcome.Kind == event.Rejected || outcome.Kind == event.Conflict
+	if hasVersion && outcome.Code != wire.CodeStreamUndecodable {
 		problem.Version = new(int64(outcome.Version))
 		problem.State = state
 	}
@@ -194,7 +196,7 @@ func attemptOf(outcome wire.Outcome, events []api.EventRef) api.Attempt {
 	}
 	if outcome.Kind != event.Accepted {
 		problem := api.ProblemOfOutcome(outcome)
-		out.Code = problem.Code
+		out.Code = cmp.Or(outcome.Code, problem.Code)
 		out.Detail = wire.Explain(problem.Detail, outcome.Fields)
 	}
 

@@ -11,11 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-func TestARejectionDuringAnUpdateInvitesARetry(t *testing.T) {
+func TestTheStatusOfARejectionFollowsFromItsCode(t *testing.T) {
 	for code, status := range map[string]int{
-		wire.CodeNotPrepared:      http.StatusServiceUnavailable,
-		wire.CodeUnknownField:     http.StatusServiceUnavailable,
-		wire.CodePermissionDenied: http.StatusForbidden,
+		wire.CodePermissionDenied:  http.StatusForbidden,
+		wire.CodeUnknownCommand:    http.StatusNotFound,
+		wire.CodeStreamUndecodable: http.StatusInternalServerError,
+		"order_not_paid":           http.StatusConflict,
 	} {
 		assert.Equal(t, status, api.ProblemOfRejection(&event.Rejection{Code: code}).Status, code)
 	}

@@ -57,6 +57,8 @@ type txLoader struct {
 	streams []*loadedStream
 	err     error
 	tenant  string
+	// logUnreadable is the method of the commandHandler.
+	logUnreadable func(event.Address, error)
 }
 
 // load implements aggregates.Tx.Load.
@@ -69,8 +71,8 @@ func (x *txLoader) load(typ *aggregates.Type, id event.StreamID) (aggregates.Sna
 
 	stream, err := x.part.load(typ.At(x.tenant, id).Key())
 	if isUnreadable(err) {
-		return aggregates.Snapshot{}, event.Reject(wire.CodeStreamUndecodable,
-			"the stream %s/%s contains an event that cannot be read", typ.Name, id)
+		x.logUnreadable(typ.At(x.tenant, id), err)
+		return aggregates.Snapshot{}, rejectUnreadable(fmt.Sprintf("the stream %s/%s", typ.Name, id), err)
 	}
 
 	x.err = err
@@ -91,7 +93,7 @@ func (x *txLoader) close() {
 
 // decideTransaction decides a command that can change several streams, and adds its events to h.scratch.decision.
 func (h *commandHandler) decideTransaction(part *partition, att *attempt) (err error) {
-	loader := &txLoader{part: part, tenant: att.cmd.Tenant}
+	loader := &txLoader{part: part, tenant: att.cmd.Tenant, logUnreadable: h.logUnreadable}
 	defer func() {
 		loader.close()
 		// A failure of the store takes precedence over a panic. After a failed load, the handler continues with an

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"google.golang.org/protobuf/proto"
 
@@ -375,14 +376,15 @@ func TestAnUnreadableStreamKeepsItsUniqueValuesAfterARollback(t *testing.T) {
 
 	c.setPupilOptions(decider.Unique("email"))
 	_, stop = c.startProcessor()
-	c.script(wire.CodeStreamUndecodable, "set ada b")
+	c.script(wire.CodeStreamTooNew, "set ada b")
 	c.script("", "set eve e; draw n")
+	assert.True(t, new(c.script(wire.CodeStreamTooNew, "draw n; set bob")).IsReleaseMismatch(), "a step on the stream")
 	c.expect("", "other/pupil/ada", "", &schoolv1.Enrol{Course: "set ada b"})
 	stop()
 
 	// A restart keeps the store, and loads no events.
 	_, stop = c.startProcessor()
-	c.script(wire.CodeStreamUndecodable, "set ada b")
+	c.script(wire.CodeStreamTooNew, "set ada b")
 	stop()
 
 	startNextRelease()

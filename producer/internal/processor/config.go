@@ -93,6 +93,9 @@ type Config struct {
 	// Authorize checks the permission for each command, just before the command is decided and on the same state. If
 	// nil, every command is allowed.
 	Authorize Authorizer
+	// PoliciesChecksum returns the checksum of the policies of Authorize, which is compared with wire.Command.Policies.
+	// The workers call it concurrently. Optional.
+	PoliciesChecksum func() string
 	// Principals verify the signatures of commands. If nil, every command is anonymous.
 	Principals *signature.Keyring
 	// SignatureValid is how long the signatures of Principals are valid. Default signature.DefaultValid.

@@ -86,6 +86,7 @@ func (h *commandHandler) deadLetter(part *partition, rec *kgo.Record, cmd *wire.
 	letter.Offset = outcome.CommandOffset
 	letter.DeadLetteredAt = outcome.RecordedTime
 	letter.Reason = truncateText(outcome.Code + ": " + outcome.Explanation())
+	letter.ReleaseMismatch = outcome.IsReleaseMismatch()
 	letter.ReadAgain = cmd.ReadAgain || letter.Unverified // A forged cause can name any old event.
 	if letter.Unverified {
 		letter.Reason = "no valid signature of a reactor, so it may be forged; " + letter.Reason

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"runtime"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -599,7 +601,8 @@ func TestUndecodableEvent(t *testing.T) {
 		ContentType:   record.JSON,
 		Data:          []byte(`{"delta":`),
 	})
-	l.startProcessor()
+	var logs strings.Builder
+	_, stop = l.startProcessor(func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&logs, nil)) })
 	if o := l.do(p, command("jan", "deposit"), amount(1)); o.Kind != event.Rejected ||
 		o.Code != wire.CodeStreamUndecodable {
 		t.Fatalf("got %+v, want Rejected with CodeStreamUndecodable", o)
@@ -608,6 +611,9 @@ func TestUndecodableEvent(t *testing.T) {
 	if o := l.do(p, command("kim", "deposit"), amount(1)); o.Kind != event.Accepted {
 		t.Fatalf("got %+v, want Accepted", o)
 	}
+
+	stop()
+	require.Regexp(t, "level=ERROR.*a stream cannot be read.*account/jan.*unexpected end of JSON", logs.String())
 }
 
 // The client stops reading at a batch that would take too much memory when it is decompressed. The partition stops with

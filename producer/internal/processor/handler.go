@@ -51,6 +51,8 @@ type commandHandler struct {
 	clock        clock.Clock
 	log          *slog.Logger
 	warnedOfSkew time.Time
+	// unreadableLines limits the log lines about streams that cannot be read.
+	unreadableLines logLimiter
 	// trials runs variants other than the default, with a timeout.
 	trials  trials
 	scratch scratch
@@ -252,7 +254,8 @@ func (h *commandHandler) process(
 	// 2. Load and replay.
 	target, err := part.load(streamKey)
 	if err != nil && isUnreadable(err) {
-		h.answerUnreadable(cmd, previous, outcome)
+		h.logUnreadable(cmd.Address(), err)
+		h.answerUnreadable(cmd, previous, err, outcome)
 		return nil
 	}
 
@@ -278,10 +281,7 @@ func (h *commandHandler) process(
 			return nil
 		}
 
-		denial := &h.scratch.denial
-		outcome.Kind = event.Denied
-		outcome.Code = denial.Code
-		outcome.Message = denial.message()
+		h.setDenial(cmd, outcome)
 		return nil
 	}
 
@@ -349,6 +349,8 @@ func (h *commandHandler) process(
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
 	case rejected && (rejection.Code == wire.CodeInvalidDataSubject || rejection.Code == wire.CodeOutsideKey):
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
+	case rejected && rejection.Code == wire.CodeStreamTooNew:
+		return invalid(rejection.Code, rejection.Message, nil)
 	case rejected:
 		outcome.Kind = event.Rejected
 		outcome.Code = rejection.Code

@@ -141,6 +141,9 @@ func TestReactorCommandsAreDeadLettered(t *testing.T) {
 			w.automatic != c.Automatic {
 			t.Errorf("got dead letter %+v, want %+v", c, w)
 		}
+		if c.ReleaseMismatch != (c.Stream == "new") {
+			t.Errorf("got dead letter %+v, want a release mismatch only for the unknown command", c)
+		}
 	}
 
 	if len(deadLetters) != len(want) {

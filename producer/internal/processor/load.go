@@ -1,7 +1,6 @@
 package processor
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -107,9 +106,4 @@ func (p *partition) loadObserved(
 
 	stream.RecordedTime = time.Unix(0, head.RecordedTime).UTC()
 	return stream, nil
-}
-
-// isUnreadable reports whether err is caused by the stream's data and not by the store.
-func isUnreadable(err error) bool {
-	return errors.Is(err, event.ErrUndecodable) || errors.Is(err, event.ErrUnknownType)
 }

@@ -58,7 +58,8 @@ type partition struct {
 	// grows with the store: filling the filter of the deduplication window, and purging the files.
 	prepared bool
 	// unindexed contains the scopes with a stream that cannot be read, and may therefore have any unique value.
-	unindexed map[uniqueScope]bool
+	// The values are the errors of these streams.
+	unindexed map[uniqueScope]error
 	// recovery describes how the log was recovered after a loss of data. It is nil if the log never lost data.
 	recovery *topology.Recovery
 

@@ -74,6 +74,9 @@ type Denial struct {
 	Offset    int64
 }
 
+// isByPolicies reports whether the policies have denied the command, as opposed to a check of its sender.
+func (d *Denial) isByPolicies() bool { return d.Code == wire.CodePermissionDenied && d.Reason == "" }
+
 // message returns the message for the caller.
 func (d *Denial) message() string {
 	switch d.Code {
@@ -101,6 +104,8 @@ type authChecker struct {
 	services  signature.Services
 	trusted   signature.TrustedTopics
 	authorize Authorizer
+	// checksum is Config.PoliciesChecksum.
+	checksum func() string
 }
 
 // sender is the result of verifying a command's signature.
@@ -281,8 +286,23 @@ func (h *commandHandler) rememberSignature(part *partition, cmd *wire.Command, o
 // accepted. That command may have ended the permission itself, for example by creating or handing over the stream.
 // Anonymous senders cannot be distinguished, so none of them has commands of its own.
 func (h *commandHandler) isOwnRepetition(cmd *wire.Command, previous *store.Accepted) bool {
-	isDeniedByPolicy := h.scratch.denial.Code == wire.CodePermissionDenied && h.scratch.denial.Reason == ""
-	return isDeniedByPolicy && cmd.Principal != "" && h.isRetry(previous)
+	return h.scratch.denial.isByPolicies() && cmd.Principal != "" && h.isRetry(previous)
+}
+
+// setDenial sets the outcome of a command that isPermitted has denied. If the sending process has other policies, they
+// may have a new permission that this process will get, too. The denial is then not final.
+func (h *commandHandler) setDenial(cmd *wire.Command, outcome *wire.Outcome) {
+	denial := &h.scratch.denial
+	outcome.Kind = event.Denied
+	outcome.Code = denial.Code
+	outcome.Message = denial.message()
+
+	canCompare := cmd.Policies != "" && h.auth.checksum != nil
+	if denial.isByPolicies() && canCompare && cmd.Policies != h.auth.checksum() {
+		outcome.Code = wire.CodePoliciesDiffer
+		outcome.Message += "; the sending process has other policies than the processor, so repeat the command " +
+			"when both have the same"
+	}
 }
 
 // setOwnRepetition sets the outcome of a retry without the state. It reveals only what the command did to its target.

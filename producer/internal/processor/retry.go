@@ -36,15 +36,22 @@ func (h *commandHandler) mayAnswerWithoutState(cmd *wire.Command) bool {
 }
 
 // answerUnreadable sets the outcome of a command whose stream cannot be loaded. previous is the result of findAccepted.
-func (h *commandHandler) answerUnreadable(cmd *wire.Command, previous *store.Accepted, outcome *wire.Outcome) {
+func (h *commandHandler) answerUnreadable(
+	cmd *wire.Command, previous *store.Accepted, loadErr error, outcome *wire.Outcome,
+) {
 	if h.isRetry(previous) && h.mayAnswerWithoutState(cmd) {
 		setOwnRepetition(outcome, previous)
 		return
 	}
 
+	rejection := rejectUnreadable("the stream", loadErr)
 	outcome.Kind = event.Rejected
-	outcome.Code = wire.CodeStreamUndecodable
-	outcome.Message = "the stream contains an event that cannot be read"
+	if rejection.Code == wire.CodeStreamTooNew {
+		outcome.Kind = event.Invalid // like the other release mismatches
+	}
+
+	outcome.Code = rejection.Code
+	outcome.Message = rejection.Message
 }
 
 // answerListed sets the outcome of a command that Config.Reject lists. An error means that the store has failed.

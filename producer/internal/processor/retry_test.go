@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -27,7 +28,7 @@ func TestARetryGetsItsOutcomeAlthoughANewCommandIsRefused(t *testing.T) {
 	for code, refuse := range map[string]func(*Config){
 		wire.CodeInvalid:            func(c *Config) { c.Types[0].Codec = strictCodec{} },
 		wire.CodeRejectedByOperator: func(c *Config) { c.Reject = []string{"account/carol"} },
-		wire.CodeStreamUndecodable: func(c *Config) {
+		wire.CodeStreamTooNew: func(c *Config) {
 			c.Types[0].Codec = outdatedCodec{}
 			c.Types[0].Version++ // discards the stored state
 		},
@@ -49,6 +50,65 @@ func TestARetryGetsItsOutcomeAlthoughANewCommandIsRefused(t *testing.T) {
 			require.Equal(t, code, l.do(p, command("carol", "deposit"), amount(3)).Code, "another ID")
 			require.Equal(t, code, l.do(p, deposit, amount(4)).Code, "another body")
 		})
+	}
+}
+
+func TestTheNextReleaseCarriesOutARepetitionOnce(t *testing.T) {
+	t.Parallel()
+	for code, outdate := range map[string]func(*Config){
+		wire.CodeStreamTooNew: func(c *Config) {
+			c.Types = []*aggregates.Type{accountType()} // the next processor keeps the original
+			c.Types[0].Codec = outdatedCodec{}
+			c.Types[0].Version++ // discards the stored state
+		},
+		wire.CodePoliciesDiffer: func(c *Config) {
+			c.Authorize = &fakeAuthorizer{decide: denyAll}
+			c.PoliciesChecksum = func() string { return "old" }
+		},
+	} {
+		t.Run(code, func(t *testing.T) {
+			l := newTestEnv(t, 1)
+			_, stop := l.startProcessor()
+			p := l.publisher()
+			l.do(p, command("carol", "deposit"), amount(1))
+			stop()
+			deposit := command("carol", "deposit")
+			deposit.ID = "key-1"
+			deposit.Policies = "new"
+
+			_, stop = l.startProcessor(outdate)
+			early := l.do(p, deposit, amount(3))
+			stop()
+			require.Equal(t, code, early.Code)
+			require.True(t, early.IsReleaseMismatch())
+
+			l.startProcessor()
+			repeated := l.do(p, deposit, amount(3))
+			require.True(t, repeated.HasAppended(), "got %+v", repeated)
+			again := l.do(p, deposit, amount(3))
+			require.True(t, again.Replayed)
+			require.EqualValues(t, 2, again.Version)
+		})
+	}
+}
+
+func TestADenialIsFinalUnlessThePoliciesDiffer(t *testing.T) {
+	byPolicies := Denial{Code: wire.CodePermissionDenied}
+	for name, test := range map[string]struct {
+		denial   Denial
+		policies string
+	}{
+		"the same policies":         {byPolicies, "own"},
+		"a sender without policies": {byPolicies, ""},
+		"an internal command":       {Denial{Code: wire.CodePermissionDenied, Reason: "it is internal"}, "other"},
+		"a forged signature":        {Denial{Code: wire.CodePrincipalInvalid}, "other"},
+	} {
+		var h commandHandler
+		h.auth.checksum = func() string { return "own" }
+		h.scratch.denial = test.denial
+		var outcome wire.Outcome
+		h.setDenial(&wire.Command{Policies: test.policies}, &outcome)
+		require.Equal(t, test.denial.Code, outcome.Code, name)
 	}
 }
 

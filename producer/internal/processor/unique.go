@@ -9,7 +9,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 )
 
@@ -55,6 +54,9 @@ func (p *partition) valueKey(address event.Address, uniqueValue aggregates.Claim
 	return store.ValueKey(sum[:len(store.ValueKey{})])
 }
 
+// uncheckedValue is the subject of rejectUnreadable for a stream that may have a unique value.
+const uncheckedValue = "a unique value cannot be checked, because another stream"
+
 // checkUnique returns how a decision changes the unique index, or a rejection if it could add a duplicate. Values that
 // a stream had before are not checked, so duplicates that are older than the constraint stay usable. Any other error
 // means that the store has failed.
@@ -76,9 +78,8 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 				continue
 			}
 
-			if p.unindexed[p.uniqueScopeOf(address)] {
-				return nil, event.Reject(wire.CodeStreamUndecodable,
-					"a unique value cannot be checked, because another stream contains an event that cannot be read")
+			if loadErr := p.unindexed[p.uniqueScopeOf(address)]; loadErr != nil {
+				return nil, rejectUnreadable(uncheckedValue, loadErr)
 			}
 
 			value := p.valueKey(address, uniqueValue)
@@ -119,7 +120,7 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 }
 
 // isValueTaken reports whether a stream other than ownStream had a value before a decision, and still has it
-// afterwards. A candidate stream that cannot be read counts as having the value.
+// afterwards. If a candidate stream cannot be read, the error is a rejection.
 func (p *partition) isValueTaken(
 	value store.ValueKey,
 	uniqueValue aggregates.Claim,
@@ -147,8 +148,8 @@ func (p *partition) isValueTaken(
 			stream = changes[i].after
 		} else {
 			stream, err = p.load(key)
-			if isUnreadable(err) {
-				return true, nil
+			if isUnreadable(err) { // The stream may have released the value since.
+				return false, rejectUnreadable(uncheckedValue, err)
 			}
 			if err != nil {
 				return false, err
@@ -177,12 +178,12 @@ const maxReportedDuplicates = 10
 func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 	var examples []string
 	duplicates := 0
-	p.unindexed = map[uniqueScope]bool{} // Reindex visits every unreadable stream again
+	p.unindexed = map[uniqueScope]error{} // Reindex visits every unreadable stream again
 	claimsOf := func(key event.StreamKey, since event.Version) ([]store.Claim, bool, error) {
 		claims, err := p.claimsSince(key, since)
 		if isUnreadable(err) {
 			address := key.In(p.typ.Name)
-			p.unindexed[p.uniqueScopeOf(address)] = true
+			p.unindexed[p.uniqueScopeOf(address)] = err
 			log.Error("a stream cannot be read, so the streams that share its unique constraints get no new values; "+
 				"deploy a release that can read the stream", "stream", address.String(), "error", err)
 			return nil, false, nil

@@ -122,6 +122,7 @@ func newWorker(p *Processor, index int) *worker {
 		services:  p.cfg.Services,
 		trusted:   p.cfg.Trusted,
 		authorize: p.cfg.Authorize,
+		checksum:  p.cfg.PoliciesChecksum,
 	}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.

@@ -42,6 +42,8 @@ type Config struct {
 	// Sign sets a command's Auth just before it is published, as signature.ServiceKey does. It is not called if Auth is
 	// already set. If nil, commands are anonymous. It is called concurrently.
 	Sign func(c *wire.Command, contentType string, body []byte) error
+	// PoliciesChecksum, if set, returns the value of wire.Command.Policies. It is called concurrently.
+	PoliciesChecksum func() string
 	// OnWaitEnd, if set, is called when Do or Enqueue stops waiting for an outcome. It receives the duration of the
 	// wait, and an error if no outcome arrived. It is called concurrently and must return quickly.
 	OnWaitEnd func(aggregate string, took time.Duration, err error)
@@ -356,6 +358,10 @@ func (p *KafkaTransport) newRecord(
 		}
 
 		cmd.ReturnState = false
+	}
+
+	if p.cfg.PoliciesChecksum != nil {
+		cmd.Policies = p.cfg.PoliciesChecksum()
 	}
 
 	if p.cfg.Sign != nil && cmd.Auth == "" {

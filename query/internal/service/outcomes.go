@@ -352,8 +352,7 @@ func (s *Service) RecordedState(
 	}
 
 	snapshot, err := s.cfg.History.State(ctx, outcome.Aggregate, outcome.Stream, readstore.At{Version: outcome.Version})
-	_, isUnreadable := errors.AsType[*readstore.EventError](err)
-	if isUnreadable || errors.Is(err, readstore.ErrDeleted) {
+	if isUnreadable(err) || errors.Is(err, readstore.ErrDeleted) {
 		return nil, nil // the outcome is known regardless
 	}
 	if err != nil {
@@ -363,6 +362,9 @@ func (s *Service) RecordedState(
 	// The current relations decide, so a sender who has left them since does not get the state again.
 	scope := s.scopeOf(ctx, stream.Type, reads.Read)
 	isVisible, err := s.isInScope(ctx, stream, scope, 0)
+	if isUnreadable(err) {
+		return nil, nil
+	}
 	if !isVisible {
 		return nil, err
 	}
@@ -376,6 +378,12 @@ func (s *Service) RecordedState(
 	}
 
 	return snapshot.State, nil
+}
+
+// isUnreadable reports whether err is caused by an event that this release cannot read.
+func isUnreadable(err error) bool {
+	_, ok := errors.AsType[*readstore.EventError](err)
+	return ok
 }
 
 // waitForHistory waits until the history includes the command at the position.

@@ -49,8 +49,9 @@ func LatestState(
 }
 
 // isInScope reports whether a scope contains a stream in its current state, which must have at least minVersion. It
-// reports false if the relations are unknown, because the history lacks events of the stream or cannot read them, or
-// because the function of a relation panics.
+// reports false if the relations are unknown, because the history lacks events of the stream or has damaged ones, or
+// because the function of a relation panics. An event of a newer release causes an error instead, because the owner of
+// the stream must not be told that it does not exist.
 func (s *Service) isInScope(
 	ctx context.Context, stream reads.Stream, scope policy.Scope, minVersion event.Version,
 ) (bool, error) {
@@ -62,7 +63,9 @@ func (s *Service) isInScope(
 	}
 
 	state, err := LatestState(ctx, s.cfg.History, s.cfg.DeadLetters, stream, minVersion)
-	if _, isUnreadable := errors.AsType[*readstore.EventError](err); isUnreadable || isNotFound(err) {
+	unreadable, isUnreadable := errors.AsType[*readstore.EventError](err)
+	isDamaged := isUnreadable && !unreadable.IsTooNew()
+	if isDamaged || isNotFound(err) {
 		return false, nil
 	}
 	if err != nil {

@@ -41,6 +41,8 @@ type history struct {
 	// afterState is called once, after the next read of a state. It may be nil.
 	afterState func()
 	outcomes   []wire.Outcome
+	// stateErr is the error of every read of a state, unless it is nil.
+	stateErr error
 }
 
 func (h *history) State(_ context.Context, _ string, id event.StreamID, _ readstore.At) (aggregates.Snapshot, error) {
@@ -50,6 +52,9 @@ func (h *history) State(_ context.Context, _ string, id event.StreamID, _ readst
 		after()
 	}
 
+	if h.stateErr != nil {
+		return aggregates.Snapshot{}, h.stateErr
+	}
 	if !found {
 		return snapshot, event.ErrNotFound
 	}
@@ -513,4 +518,14 @@ func TestTheRowsOfAnotherReleaseAreNotShownAsCurrent(t *testing.T) {
 		assert.Len(t, found.Items, want)
 		assert.True(t, found.Filling)
 	}
+}
+
+func TestAnOwnerIsToldToRepeatAReadOfANewerEvent(t *testing.T) {
+	f := newFixture(t, ownersAndTestersRead+ownersSeeHistory)
+	f.history.stateErr = &readstore.EventError{Err: wire.ErrUnknownField}
+	assert.ErrorIs(t, wire.OneCategory(f.readState("a")), wire.ErrReleaseMismatch)
+	assert.ErrorIs(t, wire.OneCategory(f.readEvents("a")), event.ErrUnavailable)
+
+	f.history.stateErr = &readstore.EventError{Err: event.ErrUndecodable}
+	assert.ErrorIs(t, f.readState("a"), event.ErrNotFound, "a damaged stream has no known owner")
 }

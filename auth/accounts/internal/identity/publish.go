@@ -76,6 +76,8 @@ func (s *Service) publishChange(ctx context.Context, change accountdb.Change) er
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: record user %s: %w", event.ErrUnavailable, change.User, err)
+	case outcome.IsReleaseMismatch():
+		return fmt.Errorf("record user %s: %w", change.User, outcome.MismatchError())
 	case outcome.Kind != event.Accepted:
 		return fmt.Errorf("%w: record user %s: the outcome is %s: %s: %s; it needs identity's signing keys, and a "+
 			"policy that permits %s to Service::%q",

@@ -110,6 +110,11 @@ func (e *Engine) decide(ctx context.Context, command Command, slots chan struct{
 		return result{verdict: undecided, reason: err}
 	}
 
+	if outcome.IsReleaseMismatch() {
+		reason := fmt.Errorf("%s for %s: %w", command.Type, command.Address(), outcome.MismatchError())
+		return result{verdict: waiting, reason: reason}
+	}
+
 	// A record that is read again has usually been accepted itself.
 	mayDiffer := outcome.Code == wire.CodeCommandIDReused || (outcome.Uncompared && !command.ReadAgain)
 	if mayDiffer {
@@ -204,11 +209,8 @@ func verdictOfOutcome(outcome *wire.Outcome, retryOn []string) verdict {
 	case wire.CodePrincipalExpired, wire.CodePrincipalInvalid:
 		// The clocks or the keys are wrong, which affects all records.
 		return undecided
-	case wire.CodePermissionDenied, wire.CodeUnknownCommand, wire.CodeUnknownField, wire.CodeNotPrepared:
-		// During a rolling update, the processor may not have the inbound's policy or its command yet.
-		return waiting
-	case wire.CodeStreamUndecodable:
-		// During a rolling update or after a rollback, the stream may have an event of a newer release.
+	case wire.CodePermissionDenied, wire.CodeStreamUndecodable:
+		// The record is not at fault, and a corrected policy or upcaster lets it succeed.
 		return waiting
 	}
 

@@ -539,6 +539,14 @@ func TestVerdictOfOutcome(t *testing.T) {
 	}
 }
 
+func TestRetryForDoesNotLimitAReleaseMismatch(t *testing.T) {
+	outcome := wire.Outcome{Kind: event.Invalid, Code: wire.CodeStreamTooNew}
+	attempted := result{verdict: waiting, reason: outcome.MismatchError()}
+	if got := attempted.applyTo(&jobs.Row{}).Verdict; got != jobs.Unavailable {
+		t.Errorf("got the verdict %d, want Unavailable", got)
+	}
+}
+
 // The IDs are durable. The expected values are from Python's uuid.uuid5.
 func TestCommandIDs(t *testing.T) {
 	record := &store.Record{

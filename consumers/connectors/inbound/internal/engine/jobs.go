@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -114,6 +115,10 @@ func (r result) applyTo(job *jobs.Row) jobs.Result {
 
 	switch r.verdict {
 	case waiting:
+		if errors.Is(reason, wire.ErrReleaseMismatch) {
+			return jobs.Result{Verdict: jobs.Unavailable, Err: reason}
+		}
+
 		return jobs.Result{Verdict: jobs.Failed, Err: reason}
 	case dead:
 		return jobs.Result{Verdict: jobs.Permanent, Err: reason}
