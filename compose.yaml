@@ -25,7 +25,7 @@ x-role: &role
     timeout: 10s
     retries: 60
   depends_on:
-    topics:
+    migrate:
       condition: service_completed_successfully
 
 x-environment: &environment
@@ -93,10 +93,12 @@ services:
       <<: *port
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9200"]
 
-  topics:
+  # Creates the topics and, after a change of the image, builds the read models that it needs.
+  migrate:
     <<: *role
-    restart: on-failure
-    command: [topology, apply]
+    # It waits for the servers itself, so a retry would not help.
+    restart: "no"
+    command: [migrate]
     environment:
       <<: *environment
       CQRSFLOW_REPLICATION: "1"
@@ -167,7 +169,7 @@ services:
       CQRSFLOW_IDENTITY_SECOND_FACTOR: "false"
     volumes: ["identity:/data"]
     depends_on:
-      topics: {condition: service_completed_successfully}
+      migrate: {condition: service_completed_successfully}
       keys: {condition: service_completed_successfully}
 
   # Not started by 'up'.

@@ -254,9 +254,14 @@ func TestPolicies(t *testing.T) {
 			objects := render(t, c.values)
 			for _, p := range pods(objects) {
 				role := p.labels["app.kubernetes.io/component"]
-				asks := slices.Contains([]string{"command", "api", "gateway", "react", "project"}, role)
+				asks := slices.Contains([]string{"command", "api", "gateway", "react", "project", "migrate"}, role)
+				from := c.from
+				if role == "migrate" && from == "shop-cqrsflow-policies" {
+					from = "shop-cqrsflow-migrate-policies"
+				}
+
 				i := slices.IndexFunc(p.spec.Volumes, func(v corev1.Volume) bool { return v.Name == "policies" })
-				if (i >= 0) != (asks && c.from != "") || i >= 0 && p.spec.Volumes[i].ConfigMap.Name != c.from {
+				if (i >= 0) != (asks && from != "") || i >= 0 && p.spec.Volumes[i].ConfigMap.Name != from {
 					t.Errorf("%s has the volumes %v", p.of, p.spec.Volumes)
 				}
 				if !p.role {
@@ -412,7 +417,7 @@ func checkContainer(t *testing.T, p pod, x corev1.Container) {
 	}
 }
 
-// The topics Job and the test pod use the placement in defaults. Other nodes may not admit these pods, and an install
+// The Jobs and the test pod use the placement in defaults. Other nodes may not admit these pods, and an install
 // would then wait for them.
 func TestPlacement(t *testing.T) {
 	for _, p := range pods(render(t, extreme)) {
@@ -554,21 +559,15 @@ func settings(t *testing.T, objects []object, name string) (out map[string]any) 
 	return out
 }
 
-// A new pod is not ready during a rebuild, so with a surge of 1 it would remain the only pod of its release.
-func TestAllNewProjectPodsShareARebuild(t *testing.T) {
+// An old pod that has stopped at a new event keeps its partitions. With a surge of 1, these would wait until all other
+// pods have been replaced in turn.
+func TestAllPodsOfConsumersAreReplacedAtOnce(t *testing.T) {
 	objects := render(t)
-	project := find[appsv1.Deployment](t, objects, "shop-cqrsflow-project").Spec
-	if surge := project.Strategy.RollingUpdate.MaxSurge.String(); surge != "100%" {
-		t.Errorf("project has maxSurge %s, want 100%%", surge)
-	}
-
-	if deadline := *project.ProgressDeadlineSeconds; deadline != 86400 {
-		t.Errorf("project has a progress deadline of %d s, want a day", deadline)
-	}
-
-	api := find[appsv1.Deployment](t, objects, "shop-cqrsflow-api").Spec
-	if surge := api.Strategy.RollingUpdate.MaxSurge.String(); surge != "1" {
-		t.Errorf("api has maxSurge %s, want 1", surge)
+	for role, want := range map[string]string{"project": "100%", "react": "100%", "api": "1"} {
+		spec := find[appsv1.Deployment](t, objects, "shop-cqrsflow-"+role).Spec
+		if surge := spec.Strategy.RollingUpdate.MaxSurge.String(); surge != want {
+			t.Errorf("%s has maxSurge %s, want %s", role, surge, want)
+		}
 	}
 }
 
@@ -678,6 +677,7 @@ func TestSecrets(t *testing.T) {
 		"shop-cqrsflow-react":    {"ks/password", "op/token", "pr/keys"},
 		"shop-cqrsflow-identity": {"ks/password", "op/token", "pg/url", "pr/keys", "us/identity-keys"},
 		"shop-cqrsflow-topics":   {"ks/password"},
+		"shop-cqrsflow-migrate":  {"es/api-key", "ks/password", "pg/url", "pr/keys"},
 		"shop-cqrsflow-test":     {"op/token"},
 	}
 	for _, p := range pods(objects) {
@@ -878,8 +878,8 @@ func TestTopicsHook(t *testing.T) {
 		}
 	}
 
-	if objects := render(t, "topics: {apply: false}"); count[batchv1.Job](objects) > 0 {
-		t.Error("the Job exists, although it is off")
+	if got := jobs(render(t, "topics: {apply: false}")); !slices.Equal(got, []string{"shop-cqrsflow-migrate"}) {
+		t.Errorf("with topics.apply=false, the Jobs are %v, want only the one that migrates", got)
 	}
 }
 

@@ -68,6 +68,10 @@ func TestCompose(t *testing.T) {
 		}
 	}
 
+	if got := file.Services["migrate"].Command; !slices.Equal(got, []string{"migrate"}) {
+		t.Errorf("the service migrate runs %v, want migrate, which also creates the topics", got)
+	}
+
 	contributing, err := os.ReadFile("../../CONTRIBUTING.md")
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,10 @@ personalData: {existingSecret: pd}
 backup: {schedule: '17 * * * *', existingClaim: events, keysExistingClaim: keys}`
 
 func TestPersonalDataKeysReachOnlyThePodsThatNeedThem(t *testing.T) {
-	wanting := []string{"shop-cqrsflow-api", "shop-cqrsflow-command", "shop-cqrsflow-project", "shop-cqrsflow-react"}
+	wanting := []string{
+		"shop-cqrsflow-api", "shop-cqrsflow-command", "shop-cqrsflow-migrate", "shop-cqrsflow-project",
+		"shop-cqrsflow-react",
+	}
 	var got []string
 	for _, p := range pods(render(t, withPersonalData)) {
 		has := func(name string) bool {

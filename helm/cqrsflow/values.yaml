@@ -196,6 +196,12 @@ topics:
   # Seconds after which the Job fails, and the install with it.
   deadlineSeconds: 600
 
+migrate:
+  # Run `cqrsflow migrate` before each upgrade, and before a rollback to this revision. The Job builds the read models
+  # that the image needs while the running pods continue. It has the settings, Secrets and resources of the role project.
+  # Without it, consumers and queries can wait for a whole rebuild (docs/guides/kubernetes.md).
+  enabled: true
+
 # Seconds that a pod waits at its start for missing servers and topics; /readyz names them.
 startWaitSeconds: 3600
 
@@ -206,8 +212,8 @@ logLevel: info
 config: {}
 
 serviceAccount:
-  # Create a ServiceAccount, without a token. The Job for the topics runs earlier, so it gets a copy whose name ends in
-  # -topics. Otherwise all pods use an existing one.
+  # Create a ServiceAccount, without a token. The Jobs before a rollout run earlier, so they get a copy whose name ends
+  # in -hooks. Otherwise all pods use an existing one.
   create: true
   # Its name. If empty: the release's name, or default for an existing one.
   name: ""
@@ -362,10 +368,8 @@ roles:
     kind: Deployment
     # As for command. Subscribers run in this role, and need principals to send commands and to read under the policies.
     needs: [kafka, postgres, elasticsearch, principals]
-    # All new pods start at once, so that they share the rebuilds that their release needs.
+    # All new pods start at once, because an old pod that stops at a new event keeps its partitions until it is replaced.
     maxSurge: 100%
-    # A day, because new pods are not ready until these rebuilds have ended.
-    progressDeadlineSeconds: 86400
     autoscaling:
       # none or keda.
       type: none
@@ -388,6 +392,8 @@ roles:
     kind: Deployment
     # As for command.
     needs: [kafka, principals]
+    # As for project.
+    maxSurge: 100%
     # Settings of this role.
     config: {}
   identity:

@@ -215,8 +215,9 @@ func prepare(t *testing.T) *release {
 			t.Log(out, err)
 		}
 
-		if out, err := k.run("", "kubectl", "delete", "secret,service,persistentvolumeclaim", "-l",
-			"app.kubernetes.io/instance="+name); err != nil {
+		// Helm leaves the test's own objects, the volumes and the objects of hooks.
+		const left = "secret,service,persistentvolumeclaim,job,configmap,serviceaccount,networkpolicy"
+		if out, err := k.run("", "kubectl", "delete", left, "-l", "app.kubernetes.io/instance="+name); err != nil {
 			t.Log(out, err)
 		}
 	})

@@ -309,7 +309,7 @@ kafka:
 {{- end -}}
 
 {{/* The volumes of a pod. Called with root, needs, kafka, config (the name of the ConfigMap), scratch and claim (whether
-/data is a persistent volume). */}}
+/data is a persistent volume). The optional policies names another ConfigMap with policies than the release's. */}}
 {{- define "cqrsflow.volumes" -}}
 - name: config
   configMap: {name: {{ .config }}}
@@ -346,7 +346,7 @@ kafka:
   secret: {secretName: {{ .root.Values.identity.tokenKeysSecret | quote }}, defaultMode: 0440}
 {{- end }}
 {{- if has "principals" .needs }}
-{{- with include "cqrsflow.policies" .root }}
+{{- with get . "policies" | default (include "cqrsflow.policies" .root) }}
 - name: policies
   configMap: {name: {{ . }}}
 {{- end }}
@@ -420,6 +420,31 @@ securityContext:
 {{- end }}
 {{- with $policy.extraEgress }}
 {{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{/* The rules for connections to PostgreSQL and Elasticsearch. Called with root and needs. */}}
+{{- define "cqrsflow.storeEgress" -}}
+{{- $values := .root.Values -}}
+{{- if has "postgres" .needs }}
+- ports: [{protocol: TCP, port: {{ int $values.postgres.port }}}{{ if $values.postgres.directURLKey }}, {protocol: TCP, port: {{ int $values.postgres.directPort }}}{{ end }}]
+  {{- with $values.networkPolicy.postgresTo }}
+  to: {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}
+{{- if and (has "elasticsearch" .needs) $values.elasticsearch.urls }}
+{{- $nodes := list }}
+{{- range $values.elasticsearch.urls }}
+{{- $port := regexFind ":[0-9]+" (urlParse .).host | trimPrefix ":" }}
+{{- $nodes = append $nodes ($port | default (ternary "443" "80" (hasPrefix "https:" .))) }}
+{{- end }}
+- ports:
+    {{- range $nodes | uniq | sortAlpha }}
+    - {protocol: TCP, port: {{ . }}}
+    {{- end }}
+  {{- with $values.networkPolicy.elasticsearchTo }}
+  to: {{- toYaml . | nindent 4 }}
+  {{- end }}
 {{- end }}
 {{- end -}}
 

@@ -32,10 +32,7 @@ spec:
       app.kubernetes.io/component: backup
   policyTypes: [Egress]
   egress:
-    - ports: [{protocol: TCP, port: {{ int .Values.postgres.port }}}{{ if .Values.postgres.directURLKey }}, {protocol: TCP, port: {{ int .Values.postgres.directPort }}}{{ end }}]
-      {{- with .Values.networkPolicy.postgresTo }}
-      to: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- include "cqrsflow.storeEgress" $of | trim | nindent 4 }}
 {{- end }}
 ---
 apiVersion: batch/v1

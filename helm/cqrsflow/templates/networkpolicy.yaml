@@ -1,11 +1,6 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $policy := .Values.networkPolicy }}
 {{- $full := include "cqrsflow.fullname" . }}
-{{- $nodes := list }}
-{{- range .Values.elasticsearch.urls }}
-{{- $port := regexFind ":[0-9]+" (urlParse . ).host | trimPrefix ":" }}
-{{- $nodes = append $nodes ($port | default (ternary "443" "80" (hasPrefix "https:" .))) }}
-{{- end }}
 # Denies all traffic to and from the pods of the release, unless a policy below allows it.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -65,8 +60,7 @@ spec:
 {{- end }}
 {{- $roles := include "cqrsflow.roles" . | fromYaml }}
 {{- range $name, $role := $roles }}
-{{- $postgres := has "postgres" $role.needs }}
-{{- $elasticsearch := and (has "elasticsearch" $role.needs) $.Values.elasticsearch.urls }}
+{{- $stores := include "cqrsflow.storeEgress" (dict "root" $ "needs" $role.needs) }}
 {{- $smtp := and (has "identity" $role.needs) (regexFind "[0-9]+$" $.Values.identity.smtp.addr) }}
 {{- $door := hasKey $roles "gateway" }}
 {{- $public := or (eq $name "gateway") (not $door) $role.ingress.enabled $role.httpRoute.enabled (ne $role.service.type "ClusterIP") }}
@@ -78,7 +72,7 @@ spec:
 {{- $asked := list "test" }}
 {{- if and $door (ne $name "gateway") }}{{ $asked = append $asked "gateway" }}{{ end }}
 {{- if eq $name "identity" }}{{ $asked = append $asked "api" }}{{ end }}
-{{- if or $role.http $postgres $elasticsearch $smtp }}
+{{- if or $role.http $stores $smtp }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -109,7 +103,7 @@ spec:
         {{- end }}
       {{- end }}
   {{- end }}
-  {{- if or $postgres $elasticsearch $smtp $asks $verifies $foreign }}
+  {{- if or $stores $smtp $asks $verifies $foreign }}
   egress:
     {{- if $foreign }}
     - ports:
@@ -130,20 +124,8 @@ spec:
               app.kubernetes.io/component: {{ $backend }}
         {{- end }}
     {{- end }}
-    {{- if $postgres }}
-    - ports: [{protocol: TCP, port: {{ int $.Values.postgres.port }}}{{ if $.Values.postgres.directURLKey }}, {protocol: TCP, port: {{ int $.Values.postgres.directPort }}}{{ end }}]
-      {{- with $policy.postgresTo }}
-      to: {{- toYaml . | nindent 8 }}
-      {{- end }}
-    {{- end }}
-    {{- if $elasticsearch }}
-    - ports:
-        {{- range $nodes | uniq | sortAlpha }}
-        - {protocol: TCP, port: {{ . }}}
-        {{- end }}
-      {{- with $policy.elasticsearchTo }}
-      to: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- with $stores }}
+    {{- . | trim | nindent 4 }}
     {{- end }}
     {{- with $smtp }}
     - ports: [{protocol: TCP, port: {{ . }}}]
