@@ -223,8 +223,13 @@ func TestMigrateBuildsIndexesBeforeTheDeployment(t *testing.T) {
 	}
 
 	assert.Contains(t, s.CLI(t, "migrate").Stderr, "its list bookings is paused")
-	replaceProcess()
-	assert.Greater(t, s.activeVersions(t)["stays"], first["stays"])
+	process.Terminate(t)
+	process = s.Serve(t, allRoles)
+	s.awaitOutput(t, "bookings", "projection", "list")
+	poll.Within(t, harness.Timeout, "the index is switched", func() bool {
+		return s.activeVersions(t)["stays"] > first["stays"]
+	})
+
 	s.Must(t, "consumer", "resume", "bookings")
 	assert.Len(t, s.awaitAgreement(t), 6)
 }
