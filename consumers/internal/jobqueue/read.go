@@ -66,7 +66,7 @@ func EachRow(
 
 // EachInput is like EachRow without records, in a transaction of its own.
 func EachInput(ctx context.Context, db pg.DB, consumer string, visit func(jobs.Row)) error {
-	err := pgx.BeginFunc(ctx, WithIndexScans(db), func(tx pgx.Tx) error {
+	err := pg.WithoutTimeouts(ctx, WithIndexScans(db), func(tx pgx.Tx) error {
 		return EachRow(ctx, tx, db.Names, consumer, false, func(row jobs.Row) error {
 			visit(row)
 			return nil

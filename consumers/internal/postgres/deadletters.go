@@ -49,23 +49,26 @@ const (
 // EachJob calls visit for the dead letters and the dropped events of a read model, in any order.
 func (s *Store) EachJob(ctx context.Context, consumer string, visit func(jobs.Job)) error {
 	const shared = letterInput + `, version, aggregate, source, partition, "offset", stream, reason, attempts`
-	rows, _ := s.pool.Query(ctx, `
-		SELECT `+shared+`, state, dead_lettered_at, `+letterRevision+`
-		FROM (`+lettersWithStates+`) l WHERE consumer = $1
+	const query = `
+		SELECT ` + shared + `, state, dead_lettered_at, ` + letterRevision + `
+		FROM (` + lettersWithStates + `) l WHERE consumer = $1
 		UNION ALL
-		SELECT `+shared+`, 'dropped', dropped_at, '' FROM {meta}.dropped l WHERE consumer = $1 AND`+inLiveVersion,
-		consumer)
+		SELECT ` + shared + `, 'dropped', dropped_at, '' FROM {meta}.dropped l WHERE consumer = $1 AND` + inLiveVersion
 
 	job := jobs.Job{Consumer: consumer}
 	columns := []any{
 		&job.Input, &job.Version, &job.Log, &job.Source, &job.Partition, &job.Offset, &job.Stream, &job.Error,
 		&job.Attempts, &job.State, &job.Since, &job.Revision,
 	}
-	_, err := pgx.ForEachRow(rows, columns, func() error {
-		job.ID = jobs.NewID(consumer, job.Input)
-		job.Since = job.Since.UTC()
-		visit(job)
-		return nil
+	err := pg.WithoutTimeouts(ctx, s.pool, func(tx pgx.Tx) error {
+		rows, _ := tx.Query(ctx, s.SQL(query), consumer)
+		_, err := pgx.ForEachRow(rows, columns, func() error {
+			job.ID = jobs.NewID(consumer, job.Input)
+			job.Since = job.Since.UTC()
+			visit(job)
+			return nil
+		})
+		return err
 	})
 	return s.wrapError("list dead letters", err)
 }

@@ -7,13 +7,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // Reset empties a version of a projection: its tables, checkpoints and dead letters. A runner of that version then
 // starts again from the log's start.
 func (s *Store) Reset(ctx context.Context, model readmodel.ReadModel, version int) error {
-	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
+	err := pg.WithoutTimeouts(ctx, s.pool, func(tx pgx.Tx) error {
 		if err := s.deleteProgress(ctx, tx, model.Name(), version); err != nil {
 			return err
 		}

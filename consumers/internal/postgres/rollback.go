@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // Rollback implements rebuild.Store. The version has kept its checkpoints, so it continues where it was retired.
@@ -99,7 +100,7 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]operator.RowCo
 		count := operator.RowCount{Table: table, FormerVersion: versions[1]}
 		countBoth := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)",
 			pgx.Identifier{activeSchema, table}.Sanitize(), pgx.Identifier{formerSchema, table}.Sanitize())
-		if err := s.pool.QueryRow(ctx, countBoth).Scan(&count.Rows, &count.Former); err != nil {
+		if err := pg.ScanWithoutTimeouts(ctx, s.pool, countBoth, nil, &count.Rows, &count.Former); err != nil {
 			return nil, s.wrapError("count the rows of "+table, err)
 		}
 

@@ -40,8 +40,7 @@ func (s *Store) OpenSnapshot(ctx context.Context, model readmodel.ReadModel) (_ 
 	}()
 
 	snapshot.Tx, err = snapshot.conn.BeginTx(ctx, pgx.TxOptions{
-		BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; " +
-			"SET LOCAL idle_in_transaction_session_timeout = 0; SET LOCAL statement_timeout = 0",
+		BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; " + pg.LiftTimeouts,
 	})
 	if err != nil {
 		return nil, s.wrapError("verify "+model.Name(), err)
@@ -55,7 +54,8 @@ func (s *Store) OpenSnapshot(ctx context.Context, model readmodel.ReadModel) (_ 
 	active, _ := rebuild.Of(versions, operator.VersionActive)
 	if active.SchemaVersion != model.SchemaVersion() {
 		return nil, fmt.Errorf(
-			"%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it",
+			"%w: readers see version %d of %s, which belongs to another release of the program; verify it with that "+
+				"release, or after the deployment",
 			event.ErrInvalid, active.Number, model.Name())
 	}
 

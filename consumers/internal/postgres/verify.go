@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -31,7 +32,10 @@ type Comparison struct {
 	// Drift is the number of rows that differ. Differences contains the first MaxListed of them.
 	Drift       int64        `json:"drift"`
 	Differences []Difference `json:"differences"`
-	// Skipped is the reason why a search index could not be compared, or "".
+	// Rejected is the part of Drift that a rebuild does not repair: the documents of a search index that cannot be
+	// built, or that Elasticsearch has rejected.
+	Rejected int64 `json:"rejected,omitempty"`
+	// Skipped is the reason why a search index is never compared, or "". A comparison that fails returns an error.
 	Skipped string `json:"skipped,omitempty"`
 }
 
@@ -91,7 +95,9 @@ func (s *Store) Verify(
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		// If this fails, the next verification drops the version.
-		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return s.drop(ctx, tx, result.Projection, version) })
+		_ = pg.WithoutTimeouts(ctx, s.pool, func(tx pgx.Tx) error {
+			return s.drop(ctx, tx, result.Projection, version)
+		})
 	}()
 	if err := manager.fill(ctx, projection, base, version, snapshot.Ends, progress); err != nil {
 		return result, err
@@ -232,12 +238,15 @@ func (c *Comparison) compare(
 			return store.wrapError("read "+activeSchema, err)
 		}
 
-		expected, err := store.pool.Query(ctx, selectRows(rebuiltSchema))
-		if err == nil {
-			err = c.merge(compared.Name, &cursor{rows: seen}, &cursor{rows: expected})
-			expected.Close()
-		}
+		err = pg.WithoutTimeouts(ctx, store.pool, func(tx pgx.Tx) error {
+			expected, err := tx.Query(ctx, selectRows(rebuiltSchema))
+			if err != nil {
+				return err
+			}
+			defer expected.Close()
 
+			return c.merge(compared.Name, &cursor{rows: seen}, &cursor{rows: expected})
+		})
 		seen.Close()
 		if err != nil {
 			return store.wrapError(fmt.Sprintf("compare the table %s of %s", compared.Name, c.Projection), err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -14,13 +15,17 @@ const missingAction = "look for missing keys of personal data"
 
 // CountMissing returns the number of keys that had no row when their events were applied, and have not been pruned.
 func (s Store) CountMissing(ctx context.Context) (count int64, err error) {
-	err = s.DB.QueryRow(ctx, `SELECT count(*) FROM {views}.all_personal_data_missing`).Scan(&count)
+	query := s.DB.SQL(`SELECT count(*) FROM {views}.all_personal_data_missing`)
+	err = pg.ScanWithoutTimeouts(ctx, s.DB, query, nil, &count)
 	return count, readstore.StoreError(ctx, missingAction, err)
 }
 
 // PruneMissing forgets the missing keys that have a row by now, and returns the number of the others.
 func (s Store) PruneMissing(ctx context.Context) (remaining int64, err error) {
-	_, err = s.DB.Exec(ctx, `DELETE FROM {views}.all_personal_data_missing m WHERE `+s.hasRow())
+	err = pg.WithoutTimeouts(ctx, s.DB, func(tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, s.DB.SQL(`DELETE FROM {views}.all_personal_data_missing m WHERE `+s.hasRow()))
+		return err
+	})
 	if err != nil {
 		return 0, readstore.StoreError(ctx, missingAction, err)
 	}

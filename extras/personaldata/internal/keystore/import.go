@@ -11,15 +11,17 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
 // writeAction describes changes of rows in errors.
 const writeAction = "write the keys of personal data"
 
-// InTransaction calls f with a transaction, which it commits unless f fails.
+// InTransaction calls f with a transaction, which it commits unless f fails. The database's timeouts do not apply,
+// because an import takes as long as its file needs.
 func (s *Store) InTransaction(ctx context.Context, f func(pgx.Tx) error) error {
-	tx, err := s.pool.Begin(ctx)
+	tx, err := s.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN; " + pg.LiftTimeouts})
 	if err != nil {
 		return readstore.StoreError(ctx, writeAction, err)
 	}

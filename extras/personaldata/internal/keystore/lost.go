@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
@@ -93,15 +94,18 @@ func (s *Store) FindWrappedBy(
 	}
 
 	action := fmt.Sprintf("find the keys that need the wrapping key %q", wrappingKey)
-	row := s.pool.QueryRow(ctx, `SELECT count(*) FROM `+s.keys+` WHERE wrapping_key = $1`, wrappingKey)
-	if err := row.Scan(&count); err != nil {
-		return 0, nil, readstore.StoreError(ctx, action, err)
-	}
+	err = pg.WithoutTimeouts(ctx, s.pool, func(tx pgx.Tx) (err error) {
+		row := tx.QueryRow(ctx, `SELECT count(*) FROM `+s.keys+` WHERE wrapping_key = $1`, wrappingKey)
+		if err := row.Scan(&count); err != nil {
+			return err
+		}
 
-	rows, _ := s.pool.Query(ctx, `
-		SELECT id, tenant, aggregate, stream, version, recorded_time, subject FROM `+s.keys+`
-		WHERE wrapping_key = $1 ORDER BY id LIMIT $2`, wrappingKey, limit)
-	first, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Reference])
+		rows, _ := tx.Query(ctx, `
+			SELECT id, tenant, aggregate, stream, version, recorded_time, subject FROM `+s.keys+`
+			WHERE wrapping_key = $1 ORDER BY id LIMIT $2`, wrappingKey, limit)
+		first, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Reference])
+		return err
+	})
 	return count, first, readstore.StoreError(ctx, action, err)
 }
 

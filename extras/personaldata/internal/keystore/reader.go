@@ -108,16 +108,17 @@ func (r *Reader) WithSnapshot(ctx context.Context, use func(Snapshot) error) err
 		return use(Snapshot{Rows: func(func(Row, error) bool) {}})
 	}
 
-	tx, err := r.conn.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly})
+	// The query of the rows lasts as long as use needs for them, so the server's limits must not apply.
+	const begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; " + pg.LiftTimeouts
+	tx, err := r.conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: begin})
 	if err != nil {
 		return readstore.StoreError(ctx, readAction, err)
 	}
 	defer func() { _ = tx.Rollback(ctx) }() // the transaction has changed nothing
 
-	// The query of the rows lasts as long as use needs for them, so the server's limit must not apply.
-	const lock = `SELECT pg_try_advisory_xact_lock(hashtextextended($1, 0)), set_config('statement_timeout', '0', true)`
+	const lock = `SELECT pg_try_advisory_xact_lock(hashtextextended($1, 0))`
 	var locked bool
-	if err := tx.QueryRow(ctx, lock, "snapshot of "+r.keys).Scan(&locked, nil); err != nil {
+	if err := tx.QueryRow(ctx, lock, "snapshot of "+r.keys).Scan(&locked); err != nil {
 		return readstore.StoreError(ctx, readAction, err)
 	}
 	if !locked {

@@ -23,6 +23,7 @@ func DeleteAggregates(ctx context.Context, database pg.Database, names pg.Names,
 	defer func() { _ = conn.Close(ctx) }()
 
 	var batch pgx.Batch // A batch is one transaction.
+	batch.Queue(pg.LiftTimeouts)
 	batch.Queue(Durable)
 	batch.Queue(`DELETE FROM `+KeysTable(names)+` WHERE aggregate = ANY($1)`, types)
 	batch.Queue(`DELETE FROM `+lostErasuresTable(names)+` WHERE aggregate = ANY($1)`, types)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -98,8 +99,8 @@ func (s *Store) checkRotation(ctx context.Context) error {
 
 // countOutdated counts the live keys that need another wrapping key than the current one.
 func (s *Store) countOutdated(ctx context.Context) (count int64, err error) {
-	row := s.pool.QueryRow(ctx, `SELECT count(*) FROM `+s.keys+` WHERE wrapping_key <> $1`, s.wrapper.Current())
-	err = row.Scan(&count)
+	query := `SELECT count(*) FROM ` + s.keys + ` WHERE wrapping_key <> $1`
+	err = pg.ScanWithoutTimeouts(ctx, s.pool, query, []any{s.wrapper.Current()}, &count)
 	return count, readstore.StoreError(ctx, "count the keys to rotate", err)
 }
 

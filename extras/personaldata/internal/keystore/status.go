@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
@@ -38,8 +39,7 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 	var wrappingKey *string
 	var erased bool
 	var count int64
-	rows, _ := s.pool.Query(ctx, `SELECT wrapping_key, erased_at IS NOT NULL, count(*) FROM `+s.keys+` GROUP BY 1, 2`)
-	_, err := pgx.ForEachRow(rows, []any{&wrappingKey, &erased, &count}, func() error {
+	addGroup := func() error {
 		if wrappingKey != nil {
 			byWrappingKey[*wrappingKey] += count
 		}
@@ -57,6 +57,11 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 		}
 
 		return nil
+	}
+	err := pg.WithoutTimeouts(ctx, s.pool, func(tx pgx.Tx) error {
+		rows, _ := tx.Query(ctx, `SELECT wrapping_key, erased_at IS NOT NULL, count(*) FROM `+s.keys+` GROUP BY 1, 2`)
+		_, err := pgx.ForEachRow(rows, []any{&wrappingKey, &erased, &count}, addGroup)
+		return err
 	})
 	if err != nil {
 		return Status{}, readstore.StoreError(ctx, "count the keys of personal data", err)

@@ -32,7 +32,7 @@ type line struct {
 
 // Save writes one snapshot of all inbounds, including those that the program no longer has. The tables must exist.
 func Save(ctx context.Context, conn *pgx.Conn, names pg.Names, write func(any) error) error {
-	snapshot := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
+	snapshot := pgx.TxOptions{BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; " + pg.LiftTimeouts}
 	return pgx.BeginTxFunc(ctx, conn, snapshot, func(tx pgx.Tx) error {
 		t := tablesIn(tx, names)
 		rows := t.query(ctx, `SELECT name, topic_id, offsets, epochs, replay_ends
@@ -96,7 +96,7 @@ func Restore(
 	stamp Stamp,
 ) ([]*Restored, error) {
 	r := &restorer{withoutTenants: withoutTenants, stamp: stamp}
-	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+	err := pg.WithoutTimeouts(ctx, conn, func(tx pgx.Tx) error {
 		r.tables = tablesIn(tx, names)
 		if err := r.clear(ctx); err != nil {
 			return err
