@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/cli/internal/audit"
@@ -19,6 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/progress"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -28,7 +33,7 @@ type verifyCmd struct {
 	Only     []string `arg:"" optional:"" name:"only" help:"Verify only these projections or search indexes, such as orders, or the history of these streams, such as order/o-1. 'cqrsflow projection list' shows the projections."`
 	Backup   string   `placeholder:"DIR" help:"Also compare the backup in this directory with the log."`
 	Previous string   `placeholder:"FILE" help:"Also check the digests in the output of an earlier 'verify --json'."`
-	Heal     bool     `help:"Rebuild the projections that differ, unless the log itself may have changed."`
+	Heal     bool     `help:"Rebuild the projections that differ, unless the log itself may have changed, and verify them again."`
 }
 
 // verifiedStream is a stream that the arguments name.
@@ -44,12 +49,16 @@ type verifier struct {
 	streams     []verifiedStream
 	projections []readmodel.Projection
 	indexes     []consumerserver.Definition
+	// previous contains the digests of --previous.
+	previous []audit.Partition
 
 	settings *config.Settings
 	kafka    []kgo.Opt
 	store    *consumerserver.Store
 	display  *progress.Display
 	result   verification
+	// isAuditComplete is true if all checks of the logs have run.
+	isAuditComplete bool
 }
 
 func (c *verifyCmd) Run(env *subcommand.Env) error {
@@ -63,18 +72,37 @@ func (c *verifyCmd) Run(env *subcommand.Env) error {
 	}
 	defer v.store.Close()
 
-	for _, step := range []func() error{v.verifyLogs, v.verifyStreams, v.verifyProjections, v.verifyIndexes} {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-
-	v.result.OK = !v.result.isLogInDoubt() && len(v.result.drifted()) == 0 && !v.result.hasDifferentStreams()
-	if err := c.PrintData(env, v.result, v.result.print); err != nil {
+	v.verifyLogs()
+	v.verifyCopies()
+	if err := v.printReport(); err != nil {
 		return err
 	}
 
 	return v.conclude()
+}
+
+// verifyCopies compares the selected streams, projections and indexes with their sources.
+func (v *verifier) verifyCopies() {
+	v.verifyStreams()
+	if !v.result.isLogInDoubt() { // The read models can only be compared with a log that can be trusted.
+		v.verifyProjections()
+		v.verifyIndexes()
+	}
+}
+
+// fail records a check that could not run. The other checks continue.
+func (v *verifier) fail(subject string, err error) {
+	v.result.Failures = append(v.result.Failures, audit.Failure{Subject: subject, Err: err})
+}
+
+// printReport completes and prints the result, unless the subcommand has been interrupted.
+func (v *verifier) printReport() error {
+	if err := context.Cause(v.env.Ctx); err != nil {
+		return err
+	}
+
+	v.result.OK = !v.result.hasDifferences() && len(v.result.Failures) == 0
+	return v.PrintData(v.env, v.result, v.result.print)
 }
 
 // parseArguments selects the streams and the projections.
@@ -82,6 +110,12 @@ func (v *verifier) parseArguments() error {
 	settings, err := v.Settings.Load(v.env, standardDefaults)
 	if err != nil {
 		return err
+	}
+
+	if v.Previous != "" {
+		if v.previous, err = readDigests(v.Previous); err != nil {
+			return subcommand.UsageError{Err: err}
+		}
 	}
 
 	all := v.env.Program.Verifiable(settings)
@@ -150,14 +184,25 @@ func (v *verifier) connect() (err error) {
 }
 
 // verifyLogs audits the logs, unless only some streams or projections are wanted. A rebuild always needs the audit.
-func (v *verifier) verifyLogs() error {
+func (v *verifier) verifyLogs() {
 	if len(v.Only) > 0 && !v.Heal && v.Backup == "" && v.Previous == "" {
-		return nil
+		return
 	}
 
+	if report, err := v.audit(); err != nil {
+		v.fail("the logs", err)
+	} else {
+		v.result.Logs = report
+		v.result.Failures = append(v.result.Failures, report.Failures...)
+	}
+
+	v.isAuditComplete = len(v.result.Failures) == 0
+}
+
+func (v *verifier) audit() (*audit.Report, error) {
 	client, err := subcommand.Kafka(v.settings)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer client.Close()
 
@@ -171,23 +216,19 @@ func (v *verifier) verifyLogs() error {
 		Logs:        program.Names(),
 		Projections: projectionNames(program.Verifiable(v.settings)),
 		Store:       v.store,
+		Previous:    v.previous,
 		Progress:    func(log string, done, total int64) { steps.Show("log "+log, done, total) },
 	}
-	if v.Previous != "" {
-		if cfg.Previous, err = readDigests(v.Previous); err != nil {
-			return subcommand.UsageError{Err: err}
-		}
-	}
-
 	if v.Backup != "" {
 		system := backupSystem(v.env, v.settings, steps, backup.KeyOptions{})
-		if cfg.Backup, err = backup.OpenEvents(v.env.Ctx, system, v.Backup); err != nil {
-			return fmt.Errorf("--backup: %w", err)
+		if events, err := backup.OpenEvents(v.env.Ctx, system, v.Backup); err != nil {
+			v.fail("the backup", err)
+		} else {
+			cfg.Backup = events
 		}
 	}
 
-	v.result.Logs, err = audit.Run(v.env.Ctx, cfg)
-	return err
+	return audit.Run(v.env.Ctx, cfg)
 }
 
 // readDigests returns the partitions in the JSON of a verification.
@@ -197,7 +238,7 @@ func readDigests(path string) ([]audit.Partition, error) {
 		return nil, fmt.Errorf("--previous: %w", err)
 	}
 
-	var previous verification
+	var previous struct{ Logs *audit.Report }
 	if json.Unmarshal(text, &previous) != nil || previous.Logs == nil || len(previous.Logs.Partitions) == 0 {
 		return nil, fmt.Errorf("--previous: %s has no digests; it must be the output of `cqrsflow verify --json`", path)
 	}
@@ -205,7 +246,7 @@ func readDigests(path string) ([]audit.Partition, error) {
 	return previous.Logs.Partitions, nil
 }
 
-func (v *verifier) verifyStreams() error {
+func (v *verifier) verifyStreams() {
 	cipher, release := v.env.Program.OpenCipherIfConfigured(v.settings)
 	defer release()
 	for _, stream := range v.streams {
@@ -214,25 +255,25 @@ func (v *verifier) verifyStreams() error {
 		report, err := audit.Stream(v.env.Ctx, log, v.store.Pool(), stream.aggregate, stream.address)
 		if err != nil {
 			bar.Abandon()
-			return err
+			v.fail(stream.address.String(), err)
+			continue
 		}
 
 		bar.Done()
 		v.result.Streams = append(v.result.Streams, streamVerification{stream.address.String(), report})
 	}
-
-	return nil
 }
 
-// verifyProjections compares the projections with the log, one after the other. That needs a log that can be trusted.
-func (v *verifier) verifyProjections() error {
-	if len(v.projections) == 0 || v.result.isLogInDoubt() {
-		return nil
+// verifyProjections compares the projections with the log, one after the other.
+func (v *verifier) verifyProjections() {
+	if len(v.projections) == 0 {
+		return
 	}
 
 	cipher, release, err := v.env.Program.OpenCipher(v.settings)
 	if err != nil {
-		return subcommand.UsageError{Err: err}
+		v.fail("the projections", subcommand.UsageError{Err: err})
+		return
 	}
 	defer release()
 
@@ -249,103 +290,142 @@ func (v *verifier) verifyProjections() error {
 			continue // the audit has the result
 		}
 
-		err := v.addComparison(name, func(show func(done, total int64)) (consumerserver.Comparison, error) {
+		v.addComparison(name, func(show func(done, total int64)) (consumerserver.Comparison, error) {
 			return comparer.Verify(v.env.Ctx, projection, show)
 		})
-		if err != nil {
-			return err
-		}
 	}
-
-	return nil
 }
 
 // verifyIndexes compares the search indexes with the lists.
-func (v *verifier) verifyIndexes() error {
-	if v.result.isLogInDoubt() {
-		return nil
+func (v *verifier) verifyIndexes() {
+	if len(v.indexes) == 0 {
+		return
 	}
 
 	stored, err := v.store.OtherVersions(v.env.Ctx, nil)
 	if err != nil {
-		return err
+		v.fail("the search indexes", err)
+		return
 	}
 
-	for _, consumer := range v.indexes {
-		name := consumer.Model.Name()
+	for _, index := range v.indexes {
+		name := index.Model.Name()
 		isNamed := slices.Contains(v.Only, name)
-		exists := slices.ContainsFunc(stored, func(version consumerserver.StoredVersion) bool {
-			return version.Consumer == name
+		active := slices.IndexFunc(stored, func(version consumerserver.StoredVersion) bool {
+			return version.Consumer == name && version.State == operator.VersionActive
 		})
-		if !exists && !isNamed {
+		if active < 0 && !isNamed {
 			continue
 		}
 
-		err := v.addComparison(name, func(show func(done, total int64)) (consumerserver.Comparison, error) {
-			comparison, err := consumer.Verify(v.env.Ctx, v.store, show)
-			if isNamed && comparison.Skipped != "" {
+		v.addComparison(name, func(show func(done, total int64)) (consumerserver.Comparison, error) {
+			comparison, err := index.Verify(v.env.Ctx, v.store, show)
+			switch {
+			case err != nil || comparison.Skipped == "":
+				return comparison, err
+			case isNamed || (index.Off && v.mayBeInUse(stored[active])):
 				return comparison, errors.New(comparison.Skipped)
 			}
 
-			return comparison, err
+			return comparison, nil
 		})
-		if err != nil {
-			return err
-		}
 	}
-
-	return nil
 }
 
-// addComparison calls compare with a progress bar, and adds the comparison to the result.
+// mayBeInUse is false if no process updates a version. It tells a system that has stopped using Elasticsearch from an
+// operator who has omitted its URL.
+func (v *verifier) mayBeInUse(version consumerserver.StoredVersion) bool {
+	client, err := subcommand.Kafka(v.settings)
+	if err != nil {
+		return true
+	}
+	defer client.Close()
+
+	id := consumerinfo.GroupID(v.settings.General.Prefix, version.Consumer, version.Version)
+	groups, err := kadm.NewClient(client).DescribeGroups(v.env.Ctx, id)
+	return err != nil || len(groups[id].Members) > 0
+}
+
+// addComparison calls compare with a progress bar, and adds the comparison or its failure to the result.
 func (v *verifier) addComparison(
 	name string, compare func(show func(done, total int64)) (consumerserver.Comparison, error),
-) error {
+) {
 	bar := v.display.Bar(name, 0)
 	comparison, err := compare(bar.Set)
 	if err != nil {
 		bar.Abandon()
-		return fmt.Errorf("verify %s: %w", name, err)
+		v.fail(name, err)
+		return
 	}
 
 	bar.Done()
 	v.result.Projections = append(v.result.Projections, comparison)
-	return nil
 }
 
-// conclude advises the operator, or rebuilds the projections that differ.
+// conclude advises the operator, or rebuilds the projections that differ. It returns nil only if all checks have run,
+// and everything agrees in the end.
 func (v *verifier) conclude() error {
 	advice := v.env.Renaming(v.env.Stderr)
-	drifted := v.result.drifted()
+	repairable := v.result.repairable()
 	switch {
-	case v.result.OK:
-		return nil
 	case v.result.isLogInDoubt():
 		fmt.Fprintln(advice, "The log itself may have lost or changed records, so the read models were not compared. "+
 			"Do not rebuild anything: the history may be the only evidence. See docs/guides/verify.md.")
-	case v.result.Logs == nil || len(drifted) == 0:
+	case len(repairable) == 0 && !v.result.hasDifferentStreams(): // A rebuild would change nothing.
+	case v.result.Logs == nil || len(repairable) == 0:
 		fmt.Fprintln(advice, "Before you rebuild anything, check the log itself with `cqrsflow verify`.")
+	case !v.isAuditComplete:
+		fmt.Fprintln(advice, "Do not rebuild anything until all checks of the log can run.")
 	case v.result.Logs.Counts[audit.InOldHistory] > 0:
 		fmt.Fprintf(advice, "The history still has events that the log has lost. Save what you need: "+
 			"`cqrsflow projection rebuild %s` removes them. See docs/runbook/losses.md.\n",
-			strings.Join(drifted, " "))
+			strings.Join(repairable, " "))
 	case !v.Heal:
 		fmt.Fprintf(advice, "The log is consistent. `cqrsflow projection rebuild %s` replaces the rows with those "+
-			"from the log.\n", strings.Join(drifted, " "))
+			"from the log.\n", strings.Join(repairable, " "))
 	default:
-		return v.rebuild(drifted)
+		return v.heal(repairable)
 	}
 
-	return subcommand.Failed{}
+	v.result.explainRejections(advice)
+	return v.result.err()
 }
 
-func (v *verifier) rebuild(projections []string) error {
-	heal := rebuildCmd{OpsFlags: v.OpsFlags, Projections: projections}
+// heal rebuilds read models, and verifies them again. It also verifies the indexes again, because they follow their
+// lists.
+func (v *verifier) heal(names []string) error {
+	flags := *v.verifyCmd
 	env := *v.env
 	if v.JSON { // The standard output already contains the JSON document.
-		heal.JSON = false
+		flags.JSON = false
 		env.Stdout = env.Stderr
 	}
 
-	return heal.Run(&env)
+	rebuild := rebuildCmd{OpsFlags: flags.OpsFlags, Projections: names}
+	if err := rebuild.Run(&env); err != nil {
+		return err
+	}
+
+	again := *v
+	again.verifyCmd = &flags
+	again.env = &env
+	again.result = verification{}
+	again.projections = slices.DeleteFunc(v.env.Program.Verifiable(v.settings), func(p readmodel.Projection) bool {
+		return !slices.Contains(names, p.Model.Name())
+	})
+	again.verifyCopies()
+
+	fmt.Fprintln(env.Stdout, "\nAfter the rebuild:")
+	if err := again.printReport(); err != nil {
+		return err
+	}
+
+	advice := env.Renaming(env.Stderr)
+	if remaining := again.result.repairable(); len(remaining) > 0 {
+		fmt.Fprintf(advice, "The rebuild has not removed the differences of %s. The rows must depend only on the "+
+			"events, and not on a clock, a random number or another table.\n", strings.Join(remaining, ", "))
+	}
+
+	again.result.explainRejections(advice)
+	return cmp.Or(v.result.explainFailures(), again.result.err())
 }

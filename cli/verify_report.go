@@ -9,16 +9,18 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/cli/internal/audit"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 )
 
 // verification is the result of verifyCmd.
 type verification struct {
-	// OK is true if nothing differs.
+	// OK is true if all checks have run, and nothing differs.
 	OK bool `json:"ok"`
-	// Logs is nil if only some streams or projections were verified.
+	// Logs is nil if only some streams or projections were verified, or if no log could be checked.
 	Logs        *audit.Report               `json:"logs,omitempty"`
 	Streams     []streamVerification        `json:"streams,omitempty"`
 	Projections []consumerserver.Comparison `json:"projections,omitempty"`
+	Failures    []audit.Failure             `json:"notChecked,omitempty"`
 }
 
 type streamVerification struct {
@@ -32,8 +34,44 @@ func (v *verification) hasDifferentStreams() bool {
 	return slices.ContainsFunc(v.Streams, func(s streamVerification) bool { return len(s.Differences) > 0 })
 }
 
-// drifted returns the projections whose rows differ from the rows that a rebuild produces.
-func (v *verification) drifted() (names []string) {
+func (v *verification) hasDifferences() bool {
+	hasDrift := slices.ContainsFunc(v.Projections, func(c consumerserver.Comparison) bool { return c.Drift > 0 })
+	return hasDrift || v.isLogInDoubt() || v.hasDifferentStreams() || len(v.repairable()) > 0
+}
+
+// err returns the result of the subcommand.
+func (v *verification) err() error {
+	if len(v.Failures) == 0 && v.hasDifferences() {
+		return subcommand.Failed{}
+	}
+
+	return v.explainFailures()
+}
+
+// explainFailures returns an error if a check could not run.
+func (v *verification) explainFailures() error {
+	if len(v.Failures) == 0 {
+		return nil
+	}
+
+	first := v.Failures[0]
+	return fmt.Errorf("%s could not run, such as that of %s: %w",
+		countOf(len(v.Failures), "check"), first.Subject, first.Err)
+}
+
+// explainRejections gives the advice for the differences that a rebuild does not repair.
+func (v *verification) explainRejections(w io.Writer) {
+	for _, comparison := range v.Projections {
+		if comparison.Rejected > 0 {
+			fmt.Fprintf(w, "%s lacks %s that a rebuild would reject again. Correct the streams with commands, or "+
+				"correct the mapping or the function of the index, and raise its Version.\n",
+				comparison.Projection, countOf(int(comparison.Rejected), "document"))
+		}
+	}
+}
+
+// repairable returns the read models whose rows differ from the rows that a rebuild produces.
+func (v *verification) repairable() (names []string) {
 	if v.Logs != nil {
 		names = slices.Clone(v.Logs.Outdated)
 		if v.Logs.Counts[audit.InHistory] > 0 && !slices.Contains(names, audit.HistoryName) {
@@ -42,7 +80,7 @@ func (v *verification) drifted() (names []string) {
 	}
 
 	for _, comparison := range v.Projections {
-		if comparison.Drift > 0 {
+		if comparison.Drift > comparison.Rejected {
 			names = append(names, comparison.Projection)
 		}
 	}
@@ -64,6 +102,10 @@ func (v *verification) print(w io.Writer) {
 
 	if len(v.Projections) > 0 {
 		printComparisons(w, v.Projections)
+	}
+
+	for _, failure := range v.Failures {
+		fmt.Fprintf(w, "NOT CHECKED: %s: %s\n", failure.Subject, oneLine(failure.Err.Error()))
 	}
 
 	if v.OK && v.Logs != nil {

@@ -48,6 +48,11 @@ func TestCustomIndex(t *testing.T) {
 		report := s.CLI(t, "verify", "stays").Stdout
 		assert.Contains(t, report, "acme/rejected: it was rejected")
 		assert.Contains(t, report, "acme/panics: the document cannot be built")
+
+		healed := s.CLI(t, "verify", "stays", "--heal")
+		assert.Equal(t, 1, healed.Code, healed.String())
+		assert.Contains(t, healed.Stderr, "stays lacks 2 documents that a rebuild would reject again")
+		assert.NotContains(t, healed.Stdout, "readers now see")
 	})
 
 	t.Run("the event of a rejected document is a dead letter without personal data", func(t *testing.T) {

@@ -43,12 +43,12 @@ type auditor struct {
 	oldHistory []Partition
 }
 
-// Run audits all logs. It changes nothing. An error means that the audit is incomplete, not that there is a difference.
+// Run audits all logs. It changes nothing. The parts that cannot be checked are in Report.Failures. An error means that
+// nothing could be checked.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	a := auditor{
 		Config: cfg,
 		report: &Report{
-			HasBackup:       len(cfg.Backup) > 0,
 			PreviousDigests: len(cfg.Previous),
 			Counts:          map[Source]int64{},
 			Differences:     []Difference{},
@@ -69,16 +69,24 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	}
 
 	if err := a.checkBackupOrigin(); err != nil {
-		return nil, err
+		a.report.fail("the backup", err)
+		a.Backup = nil
 	}
 
-	if err := a.checkReaders(ctx); err != nil {
+	a.report.HasBackup = len(a.Backup) > 0
+	if err := a.checkTruncations(ctx); err != nil {
+		a.report.fail("the offsets of the consumer groups", err)
+	}
+
+	if err := a.findOutdated(ctx); err != nil {
 		return nil, err
 	}
 
 	for _, log := range cfg.Logs {
+		before := a.report.clone()
 		if err := a.auditLog(ctx, log); err != nil {
-			return nil, fmt.Errorf("verify the log %s: %w", log, err)
+			*a.report = before // A source that was read only in part seems to lack events.
+			a.report.fail("the log "+log, err)
 		}
 	}
 
@@ -104,8 +112,8 @@ func (a *auditor) checkBackupOrigin() error {
 	return nil
 }
 
-// checkReaders reports the readers whose positions contradict the log.
-func (a *auditor) checkReaders(ctx context.Context) error {
+// checkTruncations reports the readers whose positions contradict the log.
+func (a *auditor) checkTruncations(ctx context.Context) error {
 	losses, err := a.Topology.Truncations(ctx)
 	if err != nil {
 		return err
@@ -115,6 +123,11 @@ func (a *auditor) checkReaders(ctx context.Context) error {
 		a.report.add(InLog, Partition{Log: loss.Aggregate, Number: *loss.Partition}.String(), "%s", loss)
 	}
 
+	return nil
+}
+
+// findOutdated finds the read models whose rows are older than a recovery of the log.
+func (a *auditor) findOutdated(ctx context.Context) error {
 	positions, err := a.Store.ReadPositions(ctx, a.Prefix)
 	for _, p := range positions {
 		isCompared := p.IsActive && slices.Contains(a.Projections, p.Consumer) && slices.Contains(a.Logs, p.Aggregate)
@@ -137,7 +150,8 @@ func (a *auditor) checkReaders(ctx context.Context) error {
 func (a *auditor) auditLog(ctx context.Context, log string) error {
 	history, err := openHistory(ctx, a.Store, log)
 	if err != nil {
-		return err
+		a.report.fail("the history of "+log, err)
+		history = noHistory()
 	}
 	defer history.close()
 

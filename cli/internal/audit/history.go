@@ -43,3 +43,9 @@ func openHistory(ctx context.Context, store *consumerserver.Store, log string) (
 	}
 	return copied, nil
 }
+
+// noHistory returns a history that has read nothing, so that the other sources can be compared without it.
+func noHistory() *historyCopy {
+	events := newCursor(func(func(*event.Envelope, error) bool) {})
+	return &historyCopy{events: events, close: events.stop}
+}

@@ -1,7 +1,9 @@
 package audit
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -38,6 +40,31 @@ type Report struct {
 	IsLogInDoubt bool `json:"logInDoubt"`
 	// Outdated lists the read models whose rows are older than a recovery of the log. They cannot be compared.
 	Outdated []string `json:"outdated,omitempty"`
+	// Failures are the parts of the audit that could not run.
+	Failures []Failure `json:"-"`
+}
+
+// Failure is a check that could not run. It is neither a difference nor an agreement.
+type Failure struct {
+	// Subject is what was not checked, such as "the log order".
+	Subject string
+	Err     error
+}
+
+// MarshalJSON encodes the error as its text.
+func (f Failure) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]string{"subject": f.Subject, "reason": f.Err.Error()})
+}
+
+func (r *Report) fail(subject string, err error) {
+	r.Failures = append(r.Failures, Failure{Subject: subject, Err: err})
+}
+
+// clone returns a copy that later additions do not change.
+func (r *Report) clone() Report {
+	copied := *r
+	copied.Counts = maps.Clone(r.Counts)
+	return copied
 }
 
 // Partition describes the checked records of a partition.

@@ -11,10 +11,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
-// catchUpTimeout is how long a verification waits for an index that lags behind its lists.
+// catchUpTimeout is how long a verification waits for an index that is being built, or lags behind its lists.
 const catchUpTimeout = time.Minute
 
 // Verify compares the active version of an index of states with the rows of its lists, while both keep changing. A
@@ -24,23 +25,13 @@ func (x Index) Verify(ctx context.Context, db pg.DB, progress func(done, total i
 	error,
 ) {
 	result := postgres.Comparison{Projection: x.Name(), Differences: []postgres.Difference{}}
-	current, err := x.readStatus(ctx, db, activeVersion)
-	isMissing := pg.IsMissing(pg.SQLState(err))
-	switch {
-	case err != nil && !isMissing:
+	current, err := x.awaitComplete(ctx, db)
+	if err != nil {
 		return result, err
-	case isMissing || !current.isFilled || current.own.building != 0:
-		if err := x.explainUnusable(ctx, errFilling); !errors.Is(err, errFilling) {
-			return result, err
-		}
-
-		result.Skipped = "it is being filled or rebuilt"
-	case current.own.schemaVersion != x.SchemaVersion():
-		result.Skipped = "another release has built it"
 	}
-
-	if result.Skipped != "" {
-		return result, nil
+	if current.own.schemaVersion != x.SchemaVersion() {
+		return result, fmt.Errorf("%w: the index belongs to another release of the program; verify it with that "+
+			"release, or after the deployment", event.ErrInvalid)
 	}
 
 	v := &verification{result: &result}
@@ -55,6 +46,32 @@ func (x Index) Verify(ctx context.Context, db pg.DB, progress func(done, total i
 
 	err = x.Client.Scan(ctx, current.name, func(ids []string) error { return v.findExtra(ctx, ids) })
 	return result, err
+}
+
+// awaitComplete returns the status of the active version, once it is filled and no other version is being built. It
+// waits because each rebuild of a list is followed by a rebuild of its indexes.
+func (x Index) awaitComplete(ctx context.Context, db pg.DB) (status, error) {
+	const pollInterval = 250 * time.Millisecond
+	for began := time.Now(); time.Since(began) < catchUpTimeout; {
+		current, err := x.readStatus(ctx, db, activeVersion)
+		if err != nil && !pg.IsMissing(pg.SQLState(err)) {
+			return status{}, err
+		}
+		if err == nil && current.isFilled && current.own.building == 0 {
+			return current, nil
+		}
+
+		if err := x.explainUnusable(ctx, errFilling); !errors.Is(err, errFilling) {
+			return status{}, err
+		}
+
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
+			return status{}, err
+		}
+	}
+
+	return status{}, fmt.Errorf("%w: the index is being filled or rebuilt; `cqrsflow projection list` shows its "+
+		"progress", event.ErrUnavailable)
 }
 
 // verification is the state of one call of Verify.
@@ -102,8 +119,13 @@ func (v *verification) compareRows(ctx context.Context, addresses []event.Addres
 
 	after, err := v.compare(ctx, addresses)
 	for i, compared := range after {
-		if compared.difference != "" && compared.version == before[i].version {
-			v.report(string(addresses[i].Key()), compared.difference)
+		if compared.difference == "" || compared.version != before[i].version {
+			continue
+		}
+
+		v.report(string(addresses[i].Key()), compared.difference)
+		if compared.isRejected {
+			v.result.Rejected++
 		}
 	}
 
@@ -131,6 +153,8 @@ type comparison struct {
 	isHidden bool
 	// difference is empty if the index has the right document.
 	difference string
+	// isRejected is true if the row is at fault, so that a new index would lack its document, too.
+	isRejected bool
 }
 
 // compare reads the documents before the rows, so that no document can be newer than its rows.
@@ -171,6 +195,7 @@ func (x Index) compare(source *row, stored elastic.Stored) (comparison, error) {
 	switch {
 	case buildErr != nil:
 		result.difference = buildErr.Error()
+		result.isRejected = true
 	case !stored.Found:
 		result.difference = "it is missing"
 	case stored.Version != version:
@@ -178,6 +203,7 @@ func (x Index) compare(source *row, stored elastic.Stored) (comparison, error) {
 	case x.Custom == nil, bytes.Equal(stored.Source, wanted):
 	case string(stored.Source) == elastic.Rejected:
 		result.difference = "it was rejected; the dead letters or the log of the role project have the reason"
+		result.isRejected = true
 	default:
 		result.difference = "it is not the result of the function for its rows"
 	}
