@@ -56,10 +56,10 @@ func (f *consumerFlags) change(env *subcommand.Env, verb string, query url.Value
 }
 
 // fetchConsumers returns the status of one consumer, or of all if the name is empty.
-func fetchConsumers(ctx context.Context, api subcommand.Pipeline, name string) ([]operator.ConsumerStatus, error) {
+func fetchConsumers(ctx context.Context, api subcommand.Pipeline, name string) (operator.ConsumerList, error) {
 	var list operator.ConsumerList
 	err := api.Call(ctx, http.MethodGet, "/consumers", queryOf(map[string]string{"consumer": name}), nil, &list)
-	return list.Items, err
+	return list, err
 }
 
 type consumerListCmd struct {
@@ -73,21 +73,54 @@ func (c *consumerListCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	all, err := fetchConsumers(env.Ctx, api, c.Name)
+	list, err := fetchConsumers(env.Ctx, api, c.Name)
 	if err != nil {
 		return err
 	}
+	if list.Unknown != "" {
+		fmt.Fprintf(env.Stderr, "The list may lack consumers that were removed from the program: %s\n",
+			oneLine(list.Unknown))
+	}
 
-	return c.Print(env, all, func(w io.Writer) {
+	return c.Print(env, list.Items, func(w io.Writer) {
 		fmt.Fprintln(w, "CONSUMER\tKIND\tSTATE\tLAG\tWAITING\tBLOCKED\tDEAD LETTERS\tPROBLEM")
-		for _, status := range all {
-			printRow(w, status.Name, status.Kind, status.State, status.Lag,
-				status.Waiting, status.Blocked, status.DeadLettered, remarkOn(status))
+		for _, status := range list.Items {
+			printRow(w, status.Name, status.Kind, status.State, describeLag(status),
+				operator.FormatCount(status.Waiting), operator.FormatCount(status.Blocked),
+				operator.FormatCount(status.DeadLettered), withUnknown(remarkOn(status), status.Unknown))
 			if c.Name != "" {
 				printFailingKeys(w, status.FailingKeys)
 			}
 		}
 	})
+}
+
+// describeLag returns the lag of a consumer. If it is unknown in some partitions, that of the others is a lower bound.
+func describeLag(status operator.ConsumerStatus) string {
+	var known int64
+	for _, input := range status.Reads {
+		for _, partition := range input.Partitions {
+			known += max(0, partition.Lag)
+		}
+	}
+
+	if status.Lag == operator.Unknown && known > 0 {
+		return fmt.Sprintf("at least %d", known)
+	}
+
+	return operator.FormatCount(status.Lag)
+}
+
+// withUnknown adds the reason why a part of a row is unknown to the row's remark, which may be empty or "-".
+func withUnknown(remark, reason string) string {
+	switch {
+	case reason == "":
+		return remark
+	case remark == "" || remark == "-":
+		return "not measured: " + reason
+	}
+
+	return remark + "; not measured: " + reason
 }
 
 // remarkOn returns the problem of a consumer, or else explains its state.
@@ -178,20 +211,29 @@ func (c *consumerPauseCmd) Run(env *subcommand.Env) error {
 
 // awaitStop returns the consumer's pause when none of its calls is running any more.
 func (c *consumerPauseCmd) awaitStop(ctx context.Context, api subcommand.Pipeline) (*consumerstate.Pause, error) {
+	var status operator.ConsumerStatus
 	for began := time.Now(); time.Since(began) < stopTimeout; {
-		statuses, err := fetchConsumers(ctx, api, c.Name)
-		switch {
-		case err != nil:
+		list, err := fetchConsumers(ctx, api, c.Name)
+		if err != nil {
 			return nil, err
-		case statuses[0].Pause == nil:
+		}
+
+		status = list.Items[0]
+		switch {
+		case status.State == operator.StateUnknown: // The next check may know more.
+		case status.Pause == nil:
 			return nil, errors.New("it has been resumed since; `cqrsflow operations` shows by whom")
-		case !statuses[0].Running:
-			return statuses[0].Pause, nil
+		case !status.Running:
+			return status.Pause, nil
 		}
 
 		if err := backoff.Sleep(ctx, stopPollInterval); err != nil {
 			return nil, err
 		}
+	}
+
+	if status.State == operator.StateUnknown {
+		return nil, errors.New(status.Unknown)
 	}
 
 	return nil, errors.New("it is still running; repeat the command to wait longer; if its code hangs, restart its " +
@@ -240,13 +282,16 @@ func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
 
 // pausedByLoss returns the consumers that --all selects, and prints what they may repeat.
 func (c *consumerResumeCmd) pausedByLoss(env *subcommand.Env, api subcommand.Pipeline) (names []string, _ error) {
-	all, err := fetchConsumers(env.Ctx, api, "")
+	list, err := fetchConsumers(env.Ctx, api, "")
 	if err != nil {
 		return nil, err
 	}
 
-	for _, status := range all {
+	for _, status := range list.Items {
 		switch {
+		case status.Pause == nil && status.State == operator.StateUnknown:
+			return nil, fmt.Errorf("nothing was changed, because the state of %s is unknown: %s",
+				status.Name, status.Unknown)
 		case status.Pause == nil:
 		case status.Pause.Automatic:
 			names = append(names, status.Name)

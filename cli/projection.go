@@ -14,7 +14,7 @@ import (
 )
 
 type projectionCmd struct {
-	List     projectionListCmd   `cmd:"" help:"Show the versions of each projection and their progress."`
+	List     projectionListCmd   `cmd:"" help:"Show the versions of each projection, with their progress and their problems."`
 	Rebuild  rebuildCmd          `cmd:"" help:"Rebuild read models from the log without downtime, and wait until the new versions are live."`
 	Rollback rollbackCmd         `cmd:"" help:"Switch back to the version that the last rebuild replaced, without downtime."`
 	Cancel   projectionCancelCmd `cmd:"" help:"Cancel a running rebuild."`
@@ -47,16 +47,9 @@ func (c *projectionListCmd) Run(env *subcommand.Env) error {
 	}
 
 	return c.Print(env, versions, func(w io.Writer) {
-		fmt.Fprintln(w, "PROJECTION\tVERSION\tSTATE\tGROUP\tGROUP IS\tMEMBERS\tDONE\tLAG")
+		fmt.Fprintln(w, "PROJECTION\tVERSION\tSTATE\tGROUP\tGROUP IS\tMEMBERS\tDONE\tLAG\tPROBLEM")
 		for _, version := range versions {
-			state := string(version.State)
-			if version.State == operator.VersionBuilding {
-				state = fmt.Sprintf("%s, %d %%", version.State, percentDone(version))
-			}
-
-			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%d\t%d of %d\t%d\n",
-				version.Projection, version.Version, state, version.Group, version.GroupState, version.Members,
-				version.Done, version.Total, version.Lag)
+			printVersion(w, version)
 		}
 
 		if slices.ContainsFunc(versions, func(v operator.ProjectionVersion) bool { return v.Lag > 0 }) {
@@ -64,6 +57,21 @@ func (c *projectionListCmd) Run(env *subcommand.Env) error {
 				"A small lag can therefore remain until the projection applies its next event.")
 		}
 	})
+}
+
+func printVersion(w io.Writer, version operator.ProjectionVersion) {
+	state := string(version.State)
+	done := "unknown"
+	if version.Total != operator.Unknown {
+		done = fmt.Sprintf("%d of %d", version.Done, version.Total)
+		if version.State == operator.VersionBuilding {
+			state = fmt.Sprintf("%s, %d %%", version.State, percentDone(version))
+		}
+	}
+
+	printRow(w, version.Projection, version.Version, state, version.Group, version.GroupState,
+		operator.FormatCount(version.Members), done, operator.FormatCount(version.Lag),
+		withUnknown(version.Problem, version.Unknown))
 }
 
 func percentDone(v operator.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }

@@ -227,7 +227,7 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Pipeline, results []*rebu
 		defer bars[i].Abandon()
 	}
 
-	stalls := make([]stallDetector, len(results))
+	stalls := make([]stallReporter, len(results))
 	lastResponse := time.Now()
 	lastBuilderSeen := time.Now()
 	var warnedUnavailable, warnedNoBuilder bool
@@ -266,14 +266,15 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Pipeline, results []*rebu
 				return operator.ExplainNewDeadLetters(result.Projection, version.NewDeadLetters)
 			}
 
-			bars[i].Set(version.Done, version.Total)
+			if version.Total != operator.Unknown {
+				bars[i].Set(version.Done, version.Total)
+			}
+
 			if version.State == operator.VersionBuilding {
 				pending++
-				allHaveBuilders = allHaveBuilders && version.Members > 0
-				if stalls[i].observe(version, time.Now()) {
-					printStall(env.Renaming(display), result.Projection)
-				}
-
+				// A process that cannot prepare the version has a problem, but has not joined the group.
+				allHaveBuilders = allHaveBuilders && (version.Members != 0 || version.Problem != "")
+				stalls[i].report(env.Renaming(display), version, time.Now())
 				continue
 			}
 

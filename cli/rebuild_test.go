@@ -99,6 +99,22 @@ func TestRebuildWaitsForTheSwitch(t *testing.T) {
 	}
 }
 
+func TestRebuildPrintsAProblemOnce(t *testing.T) {
+	o := &operations{versions: two()}
+	o.versions[1].Problem = "a view is in the way"
+	o.onList = func(n int, _ http.ResponseWriter) bool {
+		if n == 3 {
+			o.versions[1].State = "active"
+		}
+
+		return false
+	}
+	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders")
+	if code != 0 || strings.Count(errs, "orders: a view is in the way") != 1 {
+		t.Errorf("%d: %s%s", code, out, errs)
+	}
+}
+
 func TestRebuildInterrupted(t *testing.T) {
 	o := &operations{versions: two()}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -11,6 +11,32 @@ import (
 // stallWarningDelay is how long a rebuild may make no progress before a warning is printed.
 const stallWarningDelay = 20 * time.Second
 
+// stallReporter tells the operator why a rebuild does not end. The zero value is ready to use.
+type stallReporter struct {
+	detector stallDetector
+	// problem and isUnknown describe the last version that report has seen.
+	problem   string
+	isUnknown bool
+}
+
+// report prints each new problem of a version that is being built. The rebuild continues by itself when the cause has
+// been removed, so a problem is no reason to stop waiting.
+func (r *stallReporter) report(w io.Writer, version operator.ProjectionVersion, now time.Time) {
+	if version.Problem != "" && version.Problem != r.problem {
+		fmt.Fprintf(w, "%s: %s\n  Still waiting. `cqrsflow projection cancel %[1]s` cancels the rebuild.\n",
+			version.Projection, oneLine(version.Problem))
+	}
+	if version.Unknown != "" && !r.isUnknown { // This reason can differ with each request.
+		fmt.Fprintf(w, "%s: the progress is unknown: %s\n", version.Projection, oneLine(version.Unknown))
+	}
+
+	r.problem = version.Problem
+	r.isUnknown = version.Unknown != ""
+	if r.detector.observe(version, now) && version.Problem == "" {
+		printStall(w, version.Projection)
+	}
+}
+
 // stallDetector notices when a rebuild has stopped making progress. The zero value is ready to use.
 type stallDetector struct {
 	done         int64
@@ -37,7 +63,6 @@ func (d *stallDetector) observe(version operator.ProjectionVersion, now time.Tim
 
 // printStall explains where to find the reason for a rebuild that makes no progress.
 func printStall(w io.Writer, projection string) {
-	fmt.Fprintf(w, "%s has made no progress for %v. The log of the role project has the reason.\n"+
-		"  After a rollback, the usual reason is an event that only the newer release can read.\n",
-		projection, stallWarningDelay)
+	fmt.Fprintf(w, "%s has made no progress for %v. No process reports a problem; see the log of the role "+
+		"project.\n", projection, stallWarningDelay)
 }

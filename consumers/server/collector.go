@@ -17,7 +17,7 @@ var (
 	pausedDesc = prometheus.NewDesc("cqrsflow_consumer_paused",
 		"1 if an operator or a loss has paused the consumer, otherwise 0.", consumerLabels, nil)
 	failingDesc = prometheus.NewDesc("cqrsflow_consumer_failing",
-		"1 if a problem stops the consumer or one of its partitions, otherwise 0.", consumerLabels, nil)
+		"1 if a problem stops the consumer, one of its partitions or its rebuild, otherwise 0.", consumerLabels, nil)
 	deadLettersDesc = prometheus.NewDesc("cqrsflow_consumer_dead_letters",
 		"Streams, commands and foreign records that are dead letters.", consumerLabels, nil)
 	waitingDesc = prometheus.NewDesc("cqrsflow_consumer_waiting",
@@ -32,7 +32,8 @@ var (
 	orderedDesc = prometheus.NewDesc("cqrsflow_consumer_ordered",
 		"1 if the consumer applies the events of all partitions in recorded order, otherwise 0.", consumerLabels, nil)
 	lagDesc = prometheus.NewDesc("cqrsflow_consumer_lag_records",
-		"Records between the consumer's position and the end of the topic.", partitionLabels, nil)
+		"Records between the consumer's position and the end of the topic. It is absent while it is unknown.",
+		partitionLabels, nil)
 	appliedThroughDesc = prometheus.NewDesc("cqrsflow_consumer_applied_through_seconds",
 		"Unix time at which the last applied event was recorded.", partitionLabels, nil)
 	checkpointDesc = prometheus.NewDesc("cqrsflow_consumer_checkpoint_offset",
@@ -70,7 +71,7 @@ func (c consumerCollector) Collect(out chan<- prometheus.Metric) {
 }
 
 func collectReport(out chan<- prometheus.Metric, report admin.Report, labels []string) {
-	out <- metrics.Gauge(failingDesc, metrics.NumberOf(report.Problem != ""), labels...)
+	out <- metrics.Gauge(failingDesc, metrics.NumberOf(report.AnyProblem() != ""), labels...)
 	out <- metrics.Gauge(deadLettersDesc, float64(report.DeadLetters), labels...)
 	out <- metrics.Gauge(waitingDesc, float64(report.Waiting), labels...)
 	out <- metrics.Gauge(foreignRecordsDesc, float64(report.Foreign), labels...)

@@ -65,7 +65,7 @@ func (g *Groups) run(c Running) {
 			return c.Ready()
 		}
 
-		problem := c.Report().Problem
+		problem := c.Report().AnyProblem()
 		return problem == "", problem
 	}
 	optional := func() bool { return c.Ready == nil || gate.IsPaused() || c.Optional() }

@@ -58,12 +58,19 @@ type pauseGate struct {
 	// awaitsConfirmation is true if a loss has paused the consumer, and no operator.
 	awaitsConfirmation atomic.Bool
 
-	// hadProblem is true if the consumer had a problem at the last check. reportedAt is when that was published, or
-	// zero. Only Run uses them.
-	hadProblem bool
-	reportedAt time.Time
+	// Only Run uses these two fields.
+	problem, rebuildProblem publication
 	// keptAt is when the offsets were last renewed. Only keepOffsets uses it.
 	keptAt time.Time
+}
+
+// publication is the state of a problem that this process publishes.
+type publication struct {
+	// name is the argument of consumerstate.Topic.Report.
+	name string
+	// hadProblem is true if there was a problem at the last check. reportedAt is when that was published, or zero.
+	hadProblem bool
+	reportedAt time.Time
 }
 
 // IsPaused reports whether the consumer is paused.
@@ -74,7 +81,12 @@ func (s *supervisor) Add(consumer admin.Consumer, report func() admin.Report) *p
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	gate := &pauseGate{consumer: consumer, report: report}
+	gate := &pauseGate{
+		consumer:       consumer,
+		report:         report,
+		problem:        publication{name: consumer.Name()},
+		rebuildProblem: publication{name: consumerstate.RebuildOf(consumer.Name())},
+	}
 	s.gates = append(s.gates, gate)
 	s.applyLocked(gate)
 	return gate
@@ -159,9 +171,8 @@ func (s *supervisor) withdrawProblems(ctx context.Context) {
 
 	gates, _ := s.snapshot()
 	for _, gate := range gates {
-		if !gate.reportedAt.IsZero() {
-			_ = s.states.Report(ctx, gate.consumer.Name(), "") // after an error, the problem expires
-		}
+		s.publish(ctx, &gate.problem, "") // after an error, the problem expires
+		s.publish(ctx, &gate.rebuildProblem, "")
 	}
 }
 
@@ -171,26 +182,36 @@ func (s *supervisor) snapshot() ([]*pauseGate, *consumerstate.State) {
 	return slices.Clone(s.gates), s.state
 }
 
-// publishProblems publishes the problems that two checks in a row have seen, and clears those that have ended.
 func (s *supervisor) publishProblems(ctx context.Context) {
 	gates, _ := s.snapshot()
 	for _, gate := range gates {
-		var problem string
+		var report admin.Report
 		if !gate.IsPaused() {
-			problem = gate.report().Problem
+			report = gate.report()
 		}
 
-		lasts := problem != "" && gate.hadProblem
-		gate.hadProblem = problem != ""
-		switch {
-		case lasts && time.Since(gate.reportedAt) >= reportInterval:
-			if s.states.Report(ctx, gate.consumer.Name(), problem) == nil {
-				gate.reportedAt = time.Now()
-			}
-		case problem == "" && !gate.reportedAt.IsZero():
-			if s.states.Report(ctx, gate.consumer.Name(), "") == nil {
-				gate.reportedAt = time.Time{}
-			}
+		s.publish(ctx, &gate.problem, report.Problem)
+		s.publish(ctx, &gate.rebuildProblem, report.RebuildProblem)
+	}
+}
+
+// publish publishes a problem that two checks in a row have seen, and clears one that has ended.
+func (s *supervisor) publish(ctx context.Context, p *publication, problem string) {
+	lasts := problem != "" && p.hadProblem
+	p.hadProblem = problem != ""
+
+	// All processes write the same record, so one whose problem has ended also clears those of the others.
+	_, state := s.snapshot()
+	age := time.Since(p.reportedAt)
+	wasCleared := state.Problem(p.name) == "" && age > 2*checkInterval
+	switch {
+	case lasts && (age >= reportInterval || wasCleared):
+		if s.states.Report(ctx, p.name, problem) == nil {
+			p.reportedAt = time.Now()
+		}
+	case problem == "" && !p.reportedAt.IsZero():
+		if s.states.Report(ctx, p.name, "") == nil {
+			p.reportedAt = time.Time{}
 		}
 	}
 }

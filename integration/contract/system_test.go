@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -261,6 +262,7 @@ func (s *system) resumeAll() {
 // status is an item of GET /v1/pipeline/consumers.
 type status struct {
 	Name, Kind, State, Problem         string
+	Unknown                            string
 	Lag, Waiting, Blocked, DeadLetters int
 	Pause                              struct{ Reason string }
 }
@@ -272,6 +274,9 @@ func (s *system) readStatus(name string) (status, error) {
 		return json.Unmarshal(body, &list)
 	})
 	for _, item := range list.Items {
+		if item.Name == name && item.Unknown != "" {
+			return item, errors.New(item.Unknown)
+		}
 		if item.Name == name {
 			return item, nil
 		}

@@ -153,7 +153,7 @@ func (s *system) awaitReadModels(t *testing.T) {
 		}
 
 		for _, consumer := range pipeline.Consumers {
-			if !consumer.Running || consumer.Lag > 0 || consumer.DeadLetters > 0 {
+			if !consumer.Running || consumer.Lag != 0 || consumer.DeadLetters != 0 {
 				return fmt.Errorf("%+v", consumer)
 			}
 		}

@@ -152,7 +152,7 @@ func (s system) awaitAgreement(t *testing.T) map[string]stay {
 	var want map[string]stay
 	poll.Eventually(t, 2*harness.Timeout, "the indexes agree with the rows", func() error {
 		for _, c := range s.consumers(t) {
-			if c.Lag > 0 || c.DeadLettered > 0 || c.Rebuild != nil {
+			if c.Lag != 0 || c.DeadLettered != 0 || c.Rebuild != nil {
 				return fmt.Errorf("%+v", c)
 			}
 		}

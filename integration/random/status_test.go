@@ -77,6 +77,7 @@ func (r *run) readPipeline(p *process) (problems []string) {
 	var pipeline struct {
 		Consumers []struct {
 			Name, Problem        string
+			Unknown              string
 			Lag, Waiting         int
 			Blocked, DeadLetters int
 			Rebuild, Pause       any
@@ -92,6 +93,8 @@ func (r *run) readPipeline(p *process) (problems []string) {
 			problems = append(problems, c.Name+" is paused")
 		case c.Problem != "":
 			problems = append(problems, c.Name+": "+c.Problem)
+		case c.Unknown != "":
+			problems = append(problems, c.Name+": "+c.Unknown)
 		case c.Rebuild != nil:
 			problems = append(problems, fmt.Sprintf("%s is being rebuilt: %v", c.Name, c.Rebuild))
 		case c.Blocked > 0 && c.DeadLetters == 0:

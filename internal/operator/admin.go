@@ -12,7 +12,7 @@ import (
 //
 // The texts of errors that wrap event.ErrInvalid or event.ErrNotFound are shown to the caller.
 type Admin interface {
-	List(ctx context.Context, name string) ([]ConsumerStatus, error)
+	List(ctx context.Context, name string) (ConsumerList, error)
 	ListForStream(ctx context.Context, log string, stream event.StreamKey) ([]ConsumerStatus, error)
 	Pause(context.Context, PauseRequest) (Changed, error)
 	Resume(context.Context, ResumeRequest) (Changed, error)

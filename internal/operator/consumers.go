@@ -8,7 +8,8 @@ import (
 
 // ConsumerList is the response to GET /v1/pipeline/consumers.
 type ConsumerList struct {
-	Items []ConsumerStatus `json:"items" nullable:"false"`
+	Items   []ConsumerStatus `json:"items" nullable:"false"`
+	Unknown string           `json:"unknown,omitempty" doc:"Why the list may lack consumers that the application no longer has. Absent if it is complete."`
 }
 
 // The values of ConsumerStatus.State.
@@ -19,21 +20,23 @@ const (
 	StatePausing = "pausing"
 	StatePaused  = "paused"
 	StateRemoved = "removed"
+	StateUnknown = "unknown"
 )
 
 // ConsumerStatus is the status of a consumer of any kind.
 type ConsumerStatus struct {
 	Name         string               `json:"name" example:"orders"`
 	Kind         string               `json:"kind" enum:"projection,index,subscriber,reactor,outbound,inbound,deadline"`
-	State        string               `json:"state" enum:"running,failing,stopped,pausing,paused,removed" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it."`
+	State        string               `json:"state" enum:"running,failing,stopped,pausing,paused,removed,unknown" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it. unknown: it is not known whether it is paused, or whether it runs."`
 	Pause        *consumerstate.Pause `json:"pause,omitempty" doc:"Absent unless an operator or a loss has paused the consumer."`
 	MayRepeat    string               `json:"mayRepeat,omitempty" doc:"What a resume may repeat after a loss."`
 	FirstUnread  string               `json:"firstUnread,omitempty" doc:"Where a paused consumer continues in the stream's partition."`
-	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
+	Running      bool                 `json:"running" doc:"False if it is certain that no process runs the consumer."`
 	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an inbound or outbound topic."`
 	Problem      string               `json:"problem,omitempty" doc:"Why the consumer cannot continue, such as a missing topic or ACL. Absent if there is no such problem."`
+	Unknown      string               `json:"unknown,omitempty" doc:"Why a part of the status could not be measured. The numbers in that part are -1."`
 	Reads        []ConsumerOf         `json:"reads" nullable:"false"`
-	Lag          int64                `json:"lag" doc:"Number of records that have not been processed yet."`
+	Lag          int64                `json:"lag" doc:"Number of records that have not been processed yet, or -1 if it is unknown in any partition."`
 	Rate         float64              `json:"rate" doc:"Records processed per second."`
 	P50          float64              `json:"p50,omitempty" doc:"Median time until the consumer has applied an event, in seconds. One event per second is measured."`
 	P99          float64              `json:"p99,omitempty" doc:"99th percentile of the time until the consumer has applied an event, in seconds."`
@@ -73,9 +76,10 @@ type FailingKey struct {
 
 // Rebuild is a version of a read model that is being built.
 type Rebuild struct {
-	Version int   `json:"version"`
-	Done    int64 `json:"done" doc:"Number of records that have been processed."`
-	Total   int64 `json:"total" doc:"Records in the log."`
+	Version int    `json:"version"`
+	Done    int64  `json:"done" doc:"Number of records that have been processed."`
+	Total   int64  `json:"total" doc:"Records in the log. This and done are -1 if they are unknown."`
+	Problem string `json:"problem,omitempty" doc:"Why the version cannot become active. The problem of the consumer includes it."`
 }
 
 // PauseRequest asks to pause a consumer.

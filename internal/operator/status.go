@@ -22,7 +22,8 @@ type AggregateFlow struct {
 	Minute             []int                 `json:"minute" doc:"Events appended in each second of the last minute, the latest last." nullable:"false"`
 	P50                float64               `json:"p50,omitempty" doc:"Median time that callers of this API waited for an outcome, in seconds. Absent if there were no callers."`
 	P99                float64               `json:"p99,omitempty" doc:"99th percentile of the time that callers waited for an outcome, in seconds."`
-	Waiting            int64                 `json:"waiting" doc:"Commands in the log that are not decided yet."`
+	Waiting            int64                 `json:"waiting" doc:"Commands in the log that are not decided yet, or -1 if that is unknown."`
+	Unknown            string                `json:"unknown,omitempty" doc:"Why the number of waiting commands, or the processes, are unknown."`
 	Partitions         []FlowPartition       `json:"partitions" doc:"The partitions of the commands topic." nullable:"false"`
 	Followers          []FollowedStore       `json:"followers,omitempty" doc:"The local stores of processes that do not own their partitions. Absent without the setting processor.follow." nullable:"false"`
 	Unsuccessful       int                   `json:"refused" doc:"Number of commands that were not accepted during the last minute."`
@@ -41,8 +42,8 @@ type FollowedStore struct {
 // FlowPartition is a partition with the process that consumes it.
 type FlowPartition struct {
 	Partition int32  `json:"partition"`
-	Owner     string `json:"owner,omitempty" doc:"The process that consumes the partition. Absent if there is none."`
-	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet."`
+	Owner     string `json:"owner,omitempty" doc:"The process that consumes the partition. Absent if there is none, and the word unknown if Kafka cannot tell."`
+	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet, or -1 if it is unknown."`
 }
 
 // UnsuccessfulCommand summarizes a command that was not accepted.

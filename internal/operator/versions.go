@@ -44,6 +44,8 @@ type ProjectionVersion struct {
 	GroupState     string       `json:"groupState" doc:"The state of that group, as Kafka reports it."`
 	Members        int          `json:"members" doc:"Number of members of that group."`
 	NewDeadLetters int          `json:"newDeadLetters,omitempty" doc:"Number of dead letters that keep the version from becoming active."`
+	Problem        string       `json:"problem,omitempty" doc:"Why the version does not advance, or cannot become active."`
+	Unknown        string       `json:"unknown,omitempty" doc:"Why a part could not be measured. The numbers in that part are -1."`
 	Began          time.Time    `json:"beganAt" doc:"When the version was requested."`
 	Switched       *time.Time   `json:"switchedAt,omitempty" doc:"When the version became active. Absent if it has not."`
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
@@ -72,6 +73,24 @@ func (a *Admin) removed(ctx context.Context) (all []Consumer, err error) {
 	}
 
 	return all, nil
+}
+
+// findableRemoved is like removed, but a server that fails or hangs hides only the consumers that it stores.
+func (a *Admin) findableRemoved(ctx context.Context) ([]Consumer, error) {
+	ctx, cancel := context.WithTimeout(ctx, ListingStepTimeout)
+	defer cancel()
+
+	found := make([][]Consumer, len(a.Finders))
+	var searches errgroup.Group
+	for i, find := range a.Finders {
+		searches.Go(func() (err error) {
+			found[i], err = find(ctx)
+			return err
+		})
+	}
+
+	err := searches.Wait()
+	return slices.Concat(found...), err
 }
 
 // find returns the consumer with a name, and reports whether it was removed from the program. The error wraps

@@ -202,13 +202,13 @@ func (c *jobChange) readPause(ctx context.Context) (isStopped bool, _ error) {
 		return false, err
 	}
 
-	statuses, err := c.admin.List(ctx, c.op.Consumer)
+	status, err := c.admin.certainStatus(ctx, c.op.Consumer)
 	if err != nil {
 		return false, err
 	}
 
 	c.op.PausedSince = pause.Since
-	return !statuses[0].Running, nil
+	return !status.Running, nil
 }
 
 // nameEarlierVerbs tells the operator who has changed the skipped jobs since the plan.

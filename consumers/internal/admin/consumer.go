@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -24,7 +25,8 @@ type Consumer interface {
 	// consumer.
 	RetainedGroups() []consumerstate.Group
 	// Status measures the progress. Admin completes the name, the kind, the state, the pause and the total lag, and the
-	// problem unless it is set.
+	// problem unless it is set. With an error, Status returns what it knows: the other numbers are operator.Unknown,
+	// and the state is operator.StateUnknown if the consumer may be running.
 	Status(context.Context, *Measurement) (operator.ConsumerStatus, error)
 	// Seek moves the consumer's position, or only plans that.
 	Seek(context.Context, seek.Request) (operator.SeekPlan, error)
@@ -37,6 +39,8 @@ type Consumer interface {
 type Report struct {
 	// Problem is the reason why the consumer, or one of its partitions, does not advance. It is usually "".
 	Problem string
+	// RebuildProblem is the reason why the version that is being built does not become active, or "".
+	RebuildProblem string
 	// DeadLetters and Waiting count the jobs in these states.
 	DeadLetters, Waiting int
 	// FailingKeys contains the oldest failing keys of each partition of a subscriber.
@@ -47,6 +51,9 @@ type Report struct {
 	Ordered    bool
 	Partitions []PartitionReport
 }
+
+// AnyProblem returns one of the problems, or "".
+func (r Report) AnyProblem() string { return cmp.Or(r.Problem, r.RebuildProblem) }
 
 // PartitionReport is the progress of a consumer in a partition.
 type PartitionReport struct {

@@ -31,7 +31,8 @@ func (Deadline) RetainedGroups() []consumerstate.Group { return nil }
 func (d Deadline) Status(_ context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	// A deadline follows its log through the list, so it has no partitions and no lag of its own.
 	log := d.Scheduler.Deadline.List.Type.Log()
-	status := operator.ConsumerStatus{Reads: []operator.ConsumerOf{newInput(log, []operator.FlowPartition{})}}
+	input := operator.ConsumerOf{Aggregate: log, Partitions: []operator.FlowPartition{}}
+	status := operator.ConsumerStatus{Reads: []operator.ConsumerOf{input}}
 	if !m.IsPaused(d.Name()) {
 		status.Running = true
 		status.Waiting = d.Report().Waiting

@@ -62,7 +62,11 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []operator.Consume
 	}
 
 	for _, log := range a.Logs {
-		if lag := TotalLag(m.Lag(ctx, processorGroup, m.topicsOf(log).Commands)); lag > 0 {
+		partitions, err := m.Lag(ctx, processorGroup, m.topicsOf(log).Commands)
+		if err != nil {
+			return nil, nil, err
+		}
+		if lag := TotalLag(partitions); lag > 0 {
 			return nil, nil, fmt.Errorf("%d commands of %s have not been decided", lag, log)
 		}
 
@@ -71,12 +75,16 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []operator.Consume
 		}
 	}
 
-	statuses, err := m.Statuses(ctx)
-	if err != nil {
+	if err := m.checkComplete(); err != nil {
 		return nil, nil, err
 	}
 
+	statuses := m.Statuses(ctx)
 	for i, status := range statuses {
+		if status.Unknown != "" {
+			return nil, nil, fmt.Errorf("%s may be busy: %s", status.Name, status.Unknown)
+		}
+
 		_, isStored := a.Consumers[i].(*Versioned) // Its lag includes the records that it skips.
 		if status.Rebuild != nil || (status.Lag > 0 && !isStored) {
 			details, _ := json.Marshal(status) // the API encodes the same value

@@ -26,36 +26,53 @@ type group struct {
 	nonces []string
 	// owners are the names of the processes that read the partitions, by topic and partition.
 	owners map[string]map[int32]string
+	// err is the reason why the fields above, except for id, are unknown.
+	err error
 }
 
-// describeGroups returns consumer groups by ID. admin may be nil if there are no IDs.
+// ownerOf returns the value of operator.FlowPartition.Owner.
+func (g group) ownerOf(topic string, partition int32) string {
+	if g.err != nil {
+		return operator.UnknownOwner
+	}
+
+	return g.owners[topic][partition]
+}
+
+// describeGroups returns consumer groups by ID. It also returns those that cannot be described, and the error of the
+// first of them. admin may be nil if there are no IDs.
 func describeGroups(ctx context.Context, admin *kadm.Client, ids []string) (map[string]group, error) {
 	if len(ids) == 0 { // Kafka would describe all groups.
 		return nil, nil
 	}
 
-	described, err := admin.DescribeGroups(ctx, ids...)
-	if err != nil {
-		return nil, fmt.Errorf("%w: describe the consumer groups: %w", event.ErrUnavailable, err)
-	}
-
+	described, requestErr := admin.DescribeGroups(ctx, ids...)
 	groups := map[string]group{}
+	var firstErr error
 	for _, id := range ids {
-		if err := described[id].Err; groupUnavailable(err) {
-			return nil, fmt.Errorf("%w: describe the consumer group %s: %w", event.ErrUnavailable, id, err)
+		response, hasResponse := described[id]
+		if !hasResponse {
+			response.Err = requestErr
 		}
 
-		members := described[id].Members
+		if groupUnavailable(response.Err) {
+			err := fmt.Errorf("%w: describe the consumer group %s: %w", event.ErrUnavailable, id, response.Err)
+			groups[id] = group{id: id, err: err}
+			firstErr = cmp.Or(firstErr, err)
+			continue
+		}
+
+		members := response.Members
 		groups[id] = group{
 			id:      id,
-			state:   described[id].State,
+			state:   response.State,
 			members: len(members),
 			nonces:  noncesOf(members),
 			owners:  partitionOwners(members),
 		}
 	}
 
-	return groups, nil
+	return groups, firstErr
 }
 
 func noncesOf(members []kadm.DescribedGroupMember) (nonces []string) {
@@ -157,11 +174,16 @@ func comparePartitions(a, b operator.FlowPartition) int {
 	return cmp.Compare(a.Partition, b.Partition)
 }
 
-// TotalLag returns the sum of the lags of the partitions.
+// TotalLag returns the sum of the lags of all partitions of a topic. It is operator.Unknown if any of them is, or if
+// there are none, as when the topic cannot be described.
 func TotalLag(partitions []operator.FlowPartition) int64 {
+	if len(partitions) == 0 {
+		return operator.Unknown
+	}
+
 	var total int64
 	for _, partition := range partitions {
-		total += partition.Lag
+		total = operator.Sum(total, partition.Lag)
 	}
 
 	return total

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -10,32 +11,102 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-func TestReadEnds(t *testing.T) {
-	events := topology.TopicsOf("", "order").Events
-
-	t.Run("a partition without an end does not look empty", func(t *testing.T) {
-		kafka := logtest.New(t, 2, "order")
-		kafka.Cluster.Fault(kfake.Fault{
-			Keys:       []kmsg.Key{kmsg.ListOffsets},
-			Topic:      events,
-			Partitions: []int32{1},
-			Err:        kerr.UnknownServerError,
-			Count:      -1,
+// measureLog measures a projection at the start of the log "order", and a consumer group without offsets.
+func measureLog(t *testing.T, kafka *logtest.Log, logs ...string) *Measurement {
+	t.Helper()
+	admin := &Admin{Logs: logs, Names: []string{"orders"}, Client: kafka.Admin, Kafka: kadm.NewClient(kafka.Admin)}
+	orders := admin.NewVersioned(consumerinfo.Projection, nil, runner.Config{Name: "orders"})
+	m := &Measurement{admin: admin, state: &consumerstate.State{}}
+	m.Scope = Scope{Consumers: []Consumer{orders}, Groups: []string{"other"}, StepTimeout: ListingStepTimeout}
+	for partition := range kafka.Partitions {
+		m.progress = append(m.progress, postgres.Progress{
+			Consumer: "orders", Version: 1, State: operator.VersionActive,
+			Aggregate: "order", Source: readmodel.Events, Partition: partition,
 		})
-		m := &Measurement{admin: &Admin{Logs: []string{"order"}, Kafka: kadm.NewClient(kafka.Admin)}}
-		err := m.readEnds(t.Context())
-		require.ErrorIs(t, err, event.ErrUnavailable)
-		assert.ErrorContains(t, err, events+"/1")
-	})
-	t.Run("a missing topic does not hide the other topics", func(t *testing.T) {
-		kafka := logtest.New(t, 2, "order")
-		m := &Measurement{admin: &Admin{Logs: []string{"order", "deleted"}, Kafka: kadm.NewClient(kafka.Admin)}}
-		require.NoError(t, m.readEnds(t.Context()))
-		assert.Len(t, m.Ends[events], 2)
-	})
+	}
+
+	m.readEnds(t.Context())
+	m.readGroups(t.Context())
+	return m
+}
+
+func TestAPartitionWithoutAnEndDoesNotLookEmpty(t *testing.T) {
+	events := topology.TopicsOf("", "order").Events
+	for name, fault := range map[string]kfake.Fault{
+		"it has no leader": {Keys: []kmsg.Key{kmsg.Metadata}, Err: kerr.LeaderNotAvailable},
+		"its leader fails": {Keys: []kmsg.Key{kmsg.ListOffsets}, Err: kerr.UnknownServerError},
+	} {
+		t.Run(name, func(t *testing.T) {
+			kafka := logtest.New(t, 2, "order")
+			fault.Topic = events
+			fault.Partitions = []int32{1}
+			fault.Count = -1
+			kafka.Cluster.Fault(fault)
+			m := measureLog(t, kafka, "order")
+
+			want := []operator.FlowPartition{{Partition: 0, Lag: 0}, {Partition: 1, Lag: operator.Unknown}}
+			status := m.Statuses(t.Context())[0]
+			assert.Equal(t, want, status.Reads[0].Partitions)
+			assert.EqualValues(t, operator.Unknown, status.Lag)
+			assert.Contains(t, status.Unknown, events+"/1")
+			assert.Equal(t, operator.StateStopped, status.State)
+
+			partitions, err := m.Lag(t.Context(), "other", events)
+			require.ErrorIs(t, err, event.ErrUnavailable)
+			assert.Equal(t, want, partitions)
+			assert.Error(t, m.checkComplete())
+		})
+	}
+}
+
+func TestAMissingTopicDoesNotHideTheOthers(t *testing.T) {
+	m := measureLog(t, logtest.New(t, 2, "order"), "order", "deleted")
+	assert.Zero(t, m.Statuses(t.Context())[0].Lag)
+
+	partitions, err := m.Lag(t.Context(), "other", topology.TopicsOf("", "deleted").Events)
+	require.Error(t, err)
+	assert.EqualValues(t, operator.Unknown, TotalLag(partitions))
+}
+
+func TestAGroupWithoutACoordinatorDoesNotLookStopped(t *testing.T) {
+	kafka := logtest.New(t, 1, "order")
+	kafka.Cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeGroups, kmsg.OffsetFetch}, Count: -1})
+	m := measureLog(t, kafka, "order")
+
+	status := m.Statuses(t.Context())[0]
+	assert.Equal(t, operator.StateUnknown, status.State)
+	assert.True(t, status.Running, "a seek must not rely on a stop")
+	assert.Zero(t, status.Lag, "the checkpoints are in PostgreSQL")
+
+	partitions, err := m.Lag(t.Context(), "other", topology.TopicsOf("", "order").Events)
+	require.Error(t, err)
+	assert.Equal(t, []operator.FlowPartition{{Owner: operator.UnknownOwner, Lag: operator.Unknown}}, partitions)
+}
+
+func TestAConsumerWithoutAPositionHasNotCaughtUp(t *testing.T) {
+	m := measureLog(t, logtest.New(t, 1, "order"), "order")
+	m.progress = []postgres.Progress{{Consumer: "orders", Version: 1, State: operator.VersionActive}}
+	assert.EqualValues(t, operator.Unknown, m.Statuses(t.Context())[0].Lag)
+}
+
+func TestNothingIsKnownOfAReadModelWithoutPostgreSQL(t *testing.T) {
+	m := measureLog(t, logtest.New(t, 1, "order"), "order")
+	m.progressErr = errors.New("no database")
+
+	status := m.Statuses(t.Context())[0]
+	assert.Equal(t, operator.StateUnknown, status.State)
+	assert.EqualValues(t, operator.Unknown, status.Lag)
+	assert.Equal(t, operator.Unknown, status.DeadLettered)
+	assert.Equal(t, "no database", status.Unknown)
 }

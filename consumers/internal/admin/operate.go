@@ -17,19 +17,57 @@ import (
 
 var errNoKafka = fmt.Errorf("%w: this process does not use Kafka; use a process with the role api", event.ErrNotFound)
 
-// List returns the status of one consumer or, if the name is empty, of all consumers, including the removed ones.
-func (a *Admin) List(ctx context.Context, name string) ([]operator.ConsumerStatus, error) {
-	consumers, err := a.oneOrAll(ctx, name)
-	if err != nil {
-		return nil, err
+// List returns the status of one consumer or, if the name is empty, of all consumers, including the removed ones. A
+// server that fails or hangs causes no error: the result says what is unknown.
+func (a *Admin) List(ctx context.Context, name string) (list operator.ConsumerList, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+
+	scope := Scope{IsFresh: true, StepTimeout: ListingStepTimeout}
+	if name != "" {
+		consumer, _, err := a.find(ctx, name)
+		if err != nil {
+			return list, err
+		}
+
+		scope.Consumers = []Consumer{consumer}
+	} else {
+		removed, err := a.findableRemoved(ctx)
+		if err != nil {
+			list.Unknown = err.Error()
+		}
+
+		scope.Consumers = slices.Concat(a.Consumers, removed)
 	}
 
-	m, err := a.Measure(ctx, Scope{Consumers: consumers, IsFresh: true})
+	m, err := a.Measure(ctx, scope)
 	if err != nil {
-		return nil, err
+		return list, err
 	}
 
-	return m.Statuses(ctx)
+	list.Items = m.Statuses(ctx)
+	return list, nil
+}
+
+// certainStatus returns the status on which a change of a consumer relies. It fails unless the state and the numbers of
+// the jobs are known.
+func (a *Admin) certainStatus(ctx context.Context, name string) (operator.ConsumerStatus, error) {
+	consumer, _, err := a.find(ctx, name)
+	if err != nil {
+		return operator.ConsumerStatus{}, err
+	}
+
+	m, err := a.Measure(ctx, Scope{Consumers: []Consumer{consumer}, IsFresh: true})
+	if err != nil {
+		return operator.ConsumerStatus{}, err
+	}
+
+	status := m.Statuses(ctx)[0]
+	if status.State == operator.StateUnknown || status.DeadLettered == operator.Unknown {
+		return status, fmt.Errorf("%w: the status of %s is unknown: %s", event.ErrUnavailable, name, status.Unknown)
+	}
+
+	return status, nil
 }
 
 // ListForStream returns the statuses of the consumers of a log, with the positions at which the paused ones continue in
@@ -42,11 +80,11 @@ func (a *Admin) ListForStream(
 		return nil, err
 	}
 
-	statuses, err := measurement.Statuses(ctx)
-	if err != nil {
+	if err := measurement.checkComplete(); err != nil { // A missing consumer would seem to have finished its work.
 		return nil, err
 	}
 
+	statuses := measurement.Statuses(ctx)
 	isLog := func(input operator.ConsumerOf) bool { return input.Aggregate == log }
 	statuses = slices.DeleteFunc(statuses, func(status operator.ConsumerStatus) bool {
 		return !slices.ContainsFunc(status.Reads, isLog)
@@ -109,13 +147,13 @@ func (a *Admin) Resume(ctx context.Context, request operator.ResumeRequest) (ope
 	}
 
 	if pause.Loss != "" && !request.Yes {
-		statuses, err := a.List(ctx, request.Consumer)
+		status, err := a.certainStatus(ctx, request.Consumer)
 		if err != nil {
 			return result, err
 		}
 
 		return result, fmt.Errorf("%w: %s To confirm that, add --yes (in the API, yes=true)",
-			event.ErrInvalid, statuses[0].MayRepeat)
+			event.ErrInvalid, status.MayRepeat)
 	}
 
 	action := jobs.Action{Verb: jobs.Resume, Consumer: request.Consumer}
@@ -156,8 +194,9 @@ func describeRepetitions(status operator.ConsumerStatus) string {
 	}
 
 	kind := consumerinfo.Kind(status.Kind)
-	return fmt.Sprintf("The %s %s is paused, because %s. Lag: %d; waiting: %d; dead letters: %d. %s",
-		kind.Noun(), status.Name, status.Pause.Loss, status.Lag, status.Waiting, status.DeadLettered, repetitions[kind])
+	return fmt.Sprintf("The %s %s is paused, because %s. Lag: %s; waiting: %s; dead letters: %s. %s",
+		kind.Noun(), status.Name, status.Pause.Loss, operator.FormatCount(status.Lag),
+		operator.FormatCount(status.Waiting), operator.FormatCount(status.DeadLettered), repetitions[kind])
 }
 
 func (a *Admin) pauseOf(ctx context.Context, name string) (_ consumerstate.Pause, isPaused bool, err error) {
@@ -176,14 +215,14 @@ func (a *Admin) pauseOf(ctx context.Context, name string) (_ consumerstate.Pause
 
 // requireStopped returns an error unless a consumer is paused, and no process runs it any more.
 func (a *Admin) requireStopped(ctx context.Context, name string) error {
-	statuses, err := a.List(ctx, name)
+	status, err := a.certainStatus(ctx, name)
 	switch {
 	case err != nil:
 		return err
-	case statuses[0].Pause == nil:
+	case status.Pause == nil:
 		return fmt.Errorf("%w: %[2]s is not paused, so nothing was changed; run `cqrsflow consumer pause %[2]s` first",
 			event.ErrInvalid, name)
-	case statuses[0].Running:
+	case status.Running:
 		return seek.ErrStillRunning
 	}
 
@@ -203,11 +242,11 @@ func (a *Admin) Forget(ctx context.Context, request operator.ForgetRequest) (ope
 			event.ErrInvalid, request.Consumer)
 	}
 
-	statuses, err := a.List(ctx, request.Consumer)
+	status, err := a.certainStatus(ctx, request.Consumer)
 	if err != nil {
 		return result, err
 	}
-	if statuses[0].Running {
+	if status.Running {
 		return result, fmt.Errorf("%w: a process of another release still runs %s; stop it first",
 			event.ErrInvalid, request.Consumer)
 	}
@@ -215,7 +254,7 @@ func (a *Admin) Forget(ctx context.Context, request operator.ForgetRequest) (ope
 		return result, fmt.Errorf("%w: this deletes the progress of %s, its dead letters (%d) and what waits for it "+
 			"(%d); after a rollback, it would begin like a new consumer, and could repeat all its effects; to "+
 			"confirm, add --yes (in the API, yes=true)",
-			event.ErrInvalid, request.Consumer, statuses[0].DeadLettered, statuses[0].Waiting)
+			event.ErrInvalid, request.Consumer, status.DeadLettered, status.Waiting)
 	}
 
 	if err := a.Record(ctx, jobs.Action{Verb: "consumer forget", Consumer: request.Consumer}); err != nil {
@@ -235,7 +274,7 @@ func (a *Admin) Forget(ctx context.Context, request operator.ForgetRequest) (ope
 		return result, err
 	}
 
-	if statuses[0].Pause == nil {
+	if status.Pause == nil {
 		return result, nil
 	}
 

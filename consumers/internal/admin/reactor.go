@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -27,9 +28,10 @@ type Transactional struct {
 	reactor *reactors.Reactor
 
 	// mu is held while the dead letters are read for a status.
-	mu     sync.Mutex
-	counts jobs.Counts
-	readAt time.Time
+	mu       sync.Mutex
+	counts   jobs.Counts
+	countErr error
+	readAt   time.Time
 }
 
 // NewTransactional returns the Consumer for a reactor.
@@ -58,31 +60,35 @@ func (t *Transactional) RetainedGroups() []consumerstate.Group {
 func (t *Transactional) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	group := t.reactor.Group()
 	status := operator.ConsumerStatus{Running: m.groups[group].members > 0, Topic: t.reactor.Topic()}
+	if m.groups[group].err != nil {
+		status.State = operator.StateUnknown
+	}
+
+	lagErr := m.checkOffsets(group)
+	if lagErr != nil {
+		status.Lag = operator.Unknown
+	}
+
 	for _, log := range m.admin.Logs {
 		topic := m.topicsOf(log).Events
 		if _, readsTopic := m.offsets[group].Fetched[topic]; readsTopic {
-			status.Reads = append(status.Reads, newInput(log, m.Lag(ctx, group, topic)))
+			partitions, err := m.Lag(ctx, group, topic)
+			status.Reads = append(status.Reads, newInput(log, partitions))
+			lagErr = cmp.Or(lagErr, err)
 		}
 	}
 
-	counts, err := t.countJobs(ctx, m.IsFresh)
-	if err != nil && m.IsFresh {
-		return status, err
-	}
-	if err != nil {
-		m.admin.Log.Warn("cannot read the dead letters of a reactor", "consumer", t.Name(), "error", err)
-	}
-
+	counts, countErr := t.countJobs(ctx, m.IsFresh)
 	setCounts(&status, counts)
-	return status, nil
+	return status, cmp.Or(m.groups[group].err, lagErr, countErr)
 }
 
-// countJobs returns the numbers of the jobs. If they cannot be read, it also returns the previous ones.
+// countJobs returns the numbers of the jobs. With an error, it returns unknownCounts.
 func (t *Transactional) countJobs(ctx context.Context, isFresh bool) (jobs.Counts, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !isFresh && time.Since(t.readAt) < reactorRefreshInterval {
-		return t.counts, nil
+		return t.counts, t.countErr
 	}
 
 	if !isFresh { // The earlier steps of the measurement may have used up its timeout.
@@ -92,13 +98,13 @@ func (t *Transactional) countJobs(ctx context.Context, isFresh bool) (jobs.Count
 	}
 
 	t.readAt = time.Now()
-	var counts jobs.Counts
-	err := t.EachJob(ctx, jobs.Filter{}, func(job jobs.Job) { counts.Include(job.State) })
-	if err == nil {
-		t.counts = counts
+	t.counts = jobs.Counts{}
+	t.countErr = t.EachJob(ctx, jobs.Filter{}, func(job jobs.Job) { t.counts.Include(job.State) })
+	if t.countErr != nil {
+		t.counts = unknownCounts
 	}
 
-	return t.counts, err
+	return t.counts, t.countErr
 }
 
 // expire makes the next status read the dead letters again.

@@ -74,26 +74,44 @@ func (s *Versioned) groupID(version int) string {
 
 // Status implements Consumer.
 func (s *Versioned) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
+	if m.progressErr != nil {
+		return UnknownStatus(), m.progressErr
+	}
+
 	status := operator.ConsumerStatus{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
-	s.addProgress(ctx, m, &status)
+	progressErr := s.addProgress(ctx, m, &status)
 	if s.kind == consumerinfo.Subscriber && m.IsFresh && m.state.Pauses[s.Name()].Loss != "" {
 		status.Problem = s.findDoubt(ctx)
 	}
 
+	jobsErr := s.addJobs(ctx, m, &status)
+	return status, cmp.Or(progressErr, jobsErr)
+}
+
+// addJobs sets the numbers of the jobs, and the failing keys.
+func (s *Versioned) addJobs(ctx context.Context, m *Measurement, status *operator.ConsumerStatus) error {
+	setCounts(status, unknownCounts)
 	if s.kind.IsReadModel() {
-		setCounts(&status, m.readModelJobs[s.Name()])
-		return status, nil
+		if m.jobsErr == nil {
+			setCounts(status, m.readModelJobs[s.Name()])
+		}
+
+		return m.jobsErr
 	}
 
 	summary, err := s.admin.Queue.Summary(ctx, s.Name())
 	if err != nil {
-		return status, err
+		if !status.Running { // Calls can outlast the membership in the group.
+			status.State = operator.StateUnknown
+		}
+
+		return err
 	}
 
-	setCounts(&status, summary.Counts)
+	setCounts(status, summary.Counts)
 	status.Running = status.Running || summary.HasCalls
 	if status.Waiting == 0 {
-		return status, nil
+		return nil
 	}
 
 	keys, err := s.admin.Queue.FailingKeys(ctx, s.Name(), maxListedKeys)
@@ -108,11 +126,11 @@ func (s *Versioned) Status(ctx context.Context, m *Measurement) (operator.Consum
 		})
 	}
 
-	return status, err
+	return err
 }
 
-// addProgress sets the fields Running, Reads, Rebuild and Problem.
-func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *operator.ConsumerStatus) {
+// addProgress sets the fields Running, Reads, Rebuild and Problem. The error explains those that are unknown.
+func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *operator.ConsumerStatus) (err error) {
 	// A partition's lag is the sum over its sources, events and outcomes.
 	byAggregate := map[string]map[int32]operator.FlowPartition{}
 	for _, progress := range m.progress {
@@ -122,19 +140,29 @@ func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *ope
 
 		group := m.groups[s.groupID(progress.Version)]
 		status.Running = status.Running || group.members > 0
+		if group.err != nil {
+			status.State = operator.StateUnknown
+		}
+
 		topic := sourceTopic(m.topicsOf(progress.Aggregate), progress.Source)
-		end, _ := m.Ends.Lookup(topic, progress.Partition)
+		end, endErr := m.endOf(topic, progress.Partition)
+		err = cmp.Or(err, group.err, endErr)
 		if progress.State == operator.VersionBuilding {
 			if status.Rebuild == nil {
 				status.Rebuild = &operator.Rebuild{Version: progress.Version}
 			}
 
-			if group.members == 0 && s.belongsToAnotherRelease(progress) {
+			if group.members == 0 && group.err == nil && s.belongsToAnotherRelease(progress) {
 				status.Problem = describeAbandonedRebuild(progress)
 			}
 
-			status.Rebuild.Done += min(progress.Next, end.Offset)
-			status.Rebuild.Total += end.Offset
+			done := min(progress.Next, end)
+			if endErr != nil {
+				done, end = operator.Unknown, operator.Unknown
+			}
+
+			status.Rebuild.Done = operator.Sum(status.Rebuild.Done, done)
+			status.Rebuild.Total = operator.Sum(status.Rebuild.Total, end)
 			continue
 		}
 
@@ -150,8 +178,9 @@ func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *ope
 		key := groupPartition{group: group.id, topic: topic, partition: progress.Partition}
 		partition := byAggregate[progress.Aggregate][progress.Partition]
 		partition.Partition = progress.Partition
-		partition.Owner = cmp.Or(partition.Owner, group.owners[topic][progress.Partition])
-		partition.Lag += s.admin.lags.count(ctx, s.admin.Client, key, progress.Next, end.Offset)
+		partition.Owner = cmp.Or(partition.Owner, group.ownerOf(topic, progress.Partition))
+		lag, _ := m.lagFrom(ctx, key, progress.Next) // The error is endErr.
+		partition.Lag = operator.Sum(partition.Lag, lag)
 		byAggregate[progress.Aggregate][progress.Partition] = partition
 	}
 
@@ -161,6 +190,8 @@ func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *ope
 			status.Reads = append(status.Reads, newInput(log, partitions))
 		}
 	}
+
+	return err
 }
 
 // belongsToAnotherRelease reports whether the program has the consumer, but cannot update this version of it.
@@ -195,7 +226,8 @@ func (s *Versioned) Report() Report {
 		return Report{}
 	}
 
-	report := Report{Problem: s.Driver.Problem(), Ordered: s.Runner.Ordered}
+	report := Report{Ordered: s.Runner.Ordered}
+	report.Problem, report.RebuildProblem = s.Driver.Problems()
 	for version, running := range s.Driver.Runners() {
 		for _, status := range running.Status().Partitions {
 			report.DeadLetters += status.DeadLetteredStreams + status.Backlog.Dead

@@ -4,23 +4,30 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// ListVersions returns the versions of all projections and search indexes.
+// ListVersions returns the versions of all projections and search indexes. It needs PostgreSQL. If Kafka fails or
+// hangs, the result says what is unknown.
 func (a *Admin) ListVersions(ctx context.Context) ([]operator.ProjectionVersion, error) {
+	models := slices.DeleteFunc(a.Versioned(), func(s *Versioned) bool { return !s.Kind().IsReadModel() })
 	list := []operator.ProjectionVersion{}
-	for _, stored := range a.Versioned() {
-		if !stored.Kind().IsReadModel() {
-			continue
-		}
+	if len(models) == 0 {
+		return list, nil
+	}
 
-		versions, err := a.versionsOf(ctx, stored)
+	for i, extent := range a.readExtents(ctx, models) {
+		versions, err := a.versionsOf(ctx, models[i], extent)
 		if err != nil {
 			return nil, err
 		}
@@ -28,43 +35,64 @@ func (a *Admin) ListVersions(ctx context.Context) ([]operator.ProjectionVersion,
 		list = append(list, versions...)
 	}
 
-	return list, a.addGroupStates(ctx, list)
+	a.addGroupStates(ctx, list)
+	a.addVersionProblems(ctx, list)
+	return list, nil
 }
 
-// versionsOf returns the versions of one projection, without the states of their consumer groups.
-func (a *Admin) versionsOf(ctx context.Context, projection *Versioned) ([]operator.ProjectionVersion, error) {
-	versions, err := projection.Store.Versions(ctx)
-	if err != nil {
-		return nil, err
+// extent contains the ends of the partitions that a read model reads, or the reason why they are unknown.
+type extent struct {
+	ends []runner.End
+	err  error
+}
+
+// readExtents reads concurrently, because each read may have to wait for a timeout.
+func (a *Admin) readExtents(ctx context.Context, models []*Versioned) []extent {
+	ctx, cancel := context.WithTimeout(ctx, ListingStepTimeout)
+	defer cancel()
+
+	extents := make([]extent, len(models))
+	var reads sync.WaitGroup
+	for i, model := range models {
+		reads.Go(func() { extents[i].ends, extents[i].err = model.Runner.Ends(ctx, a.Kafka) })
 	}
 
-	ends, err := projection.Runner.Ends(ctx, a.Kafka)
+	reads.Wait()
+	return extents
+}
+
+// versionsOf returns the versions of one projection, without the states of their consumer groups and their problems.
+func (a *Admin) versionsOf(
+	ctx context.Context, projection *Versioned, log extent,
+) ([]operator.ProjectionVersion, error) {
+	versions, err := projection.Store.Versions(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	var list []operator.ProjectionVersion
 	for _, version := range versions {
-		// A version that is being created or dropped may have no checkpoints.
-		checkpoints, err := projection.Store.Checkpoints(ctx, version.Number)
-		if err != nil && version.State == operator.VersionActive {
-			return nil, err
-		}
-
-		done, total := rebuild.Progress(ends, checkpoints)
 		item := operator.ProjectionVersion{
 			Projection:    projection.Runner.Name,
 			Version:       version.Number,
 			SchemaVersion: version.SchemaVersion,
 			State:         version.State,
-			Done:          done,
-			Total:         total,
-			Lag:           total - done,
 			Group:         consumerinfo.GroupID(projection.Runner.Prefix, projection.Runner.Name, version.Number),
 			Began:         version.Began.UTC(),
 		}
 		if !version.Switched.IsZero() {
 			item.Switched = new(version.Switched.UTC())
+		}
+
+		checkpoints, err := projection.Store.Checkpoints(ctx, version.Number)
+		if err := cmp.Or(log.err, err); err != nil {
+			item.Done = operator.Unknown
+			item.Total = operator.Unknown
+			item.Lag = operator.Unknown
+			item.Unknown = err.Error()
+		} else {
+			item.Done, item.Total = rebuild.Progress(log.ends, checkpoints)
+			item.Lag = item.Total - item.Done
 		}
 
 		if version.State == operator.VersionBuilding {
@@ -80,24 +108,68 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Versioned) ([]operat
 }
 
 // addGroupStates sets GroupState and Members of each version.
-func (a *Admin) addGroupStates(ctx context.Context, versions []operator.ProjectionVersion) error {
+func (a *Admin) addGroupStates(ctx context.Context, versions []operator.ProjectionVersion) {
+	ctx, cancel := context.WithTimeout(ctx, ListingStepTimeout)
+	defer cancel()
+
 	var ids []string
 	for _, version := range versions {
 		ids = append(ids, version.Group)
 	}
 
-	groups, err := describeGroups(ctx, a.Kafka, ids)
-	if err != nil {
-		return err
-	}
-
+	groups, _ := describeGroups(ctx, a.Kafka, ids) // Each group has its own error.
 	for i, id := range ids {
+		if err := groups[id].err; err != nil {
+			versions[i].GroupState = operator.StateUnknown
+			versions[i].Members = operator.Unknown
+			versions[i].Unknown = cmp.Or(versions[i].Unknown, err.Error())
+			continue
+		}
+
 		// "Dead" is Kafka's name for the state of a group that does not exist.
 		versions[i].GroupState = cmp.Or(groups[id].state, "Dead")
 		versions[i].Members = groups[id].members
 	}
+}
 
-	return nil
+// addVersionProblems sets Problem of the versions that are active or being built. It takes the problems from Kafka,
+// because other processes may update these versions.
+func (a *Admin) addVersionProblems(ctx context.Context, versions []operator.ProjectionVersion) {
+	ctx, cancel := context.WithTimeout(ctx, ListingStepTimeout)
+	defer cancel()
+
+	state, err := a.readState(ctx)
+	for i := range versions {
+		version := &versions[i]
+		_, isPaused := state.Pauses[version.Projection]
+		switch {
+		case version.State != operator.VersionActive && version.State != operator.VersionBuilding:
+		case err != nil:
+			version.Unknown = cmp.Or(version.Unknown, err.Error())
+		case isPaused:
+			version.Problem = "it is paused until `cqrsflow consumer resume " + version.Projection + "`"
+		case version.State == operator.VersionActive:
+			version.Problem = state.Problem(version.Projection)
+		default:
+			published := state.Problem(consumerstate.RebuildOf(version.Projection))
+			version.Problem = cmp.Or(published, a.ifAbandoned(*version))
+		}
+	}
+}
+
+// ifAbandoned explains a version that another release has requested and that no process builds, or returns "".
+func (a *Admin) ifAbandoned(building operator.ProjectionVersion) string {
+	progress := postgres.Progress{
+		Consumer:      building.Projection,
+		Version:       building.Version,
+		SchemaVersion: building.SchemaVersion,
+	}
+	model, err := a.ReadModel(building.Projection)
+	if err != nil || building.Members != 0 || !model.belongsToAnotherRelease(progress) {
+		return ""
+	}
+
+	return describeAbandonedRebuild(progress)
 }
 
 // Rebuild requests a new version of a projection for the author of ctx, unless a version is already being built.

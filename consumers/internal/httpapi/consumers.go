@@ -53,17 +53,20 @@ func (h *handler) listConsumers(ctx context.Context, call *api.Call) (list opera
 			aggregate+". The subcommand `jobs list` shows the unfinished work.")
 	}
 
-	var consumers []operator.ConsumerStatus
 	if stream == "" {
-		consumers, err = h.Admin.List(ctx, name)
+		list, err = h.Admin.List(ctx, name)
 	} else {
-		consumers, err = h.Admin.ListForStream(ctx, aggregate, stream)
+		list.Items, err = h.Admin.ListForStream(ctx, aggregate, stream)
 	}
 	if err != nil {
 		return list, err
 	}
 
-	list.Items = orEmpty(h.disclosedStatus(ctx, &operator.PipelineStatus{Consumers: consumers}).Consumers)
+	if !h.viewerOf(ctx).seesForeign {
+		hideReasons(&list.Unknown)
+	}
+
+	list.Items = orEmpty(h.disclosedStatus(ctx, &operator.PipelineStatus{Consumers: list.Items}).Consumers)
 	return list, nil
 }
 

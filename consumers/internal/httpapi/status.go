@@ -22,6 +22,7 @@ func (h *handler) status(ctx context.Context, _ *api.Call) (*operator.PipelineSt
 // disclosedStatus returns the status without the individual streams that the caller may not see.
 func (h *handler) disclosedStatus(ctx context.Context, status *operator.PipelineStatus) *operator.PipelineStatus {
 	visible := h.visibleAggregates(principal.FromContext(ctx), status)
+	seesAll := !slices.Contains(slices.Collect(maps.Values(visible)), false)
 
 	out := *status // copied, because other callers get the same status
 	out.Aggregates = slices.Clone(status.Aggregates)
@@ -31,21 +32,38 @@ func (h *handler) disclosedStatus(ctx context.Context, status *operator.Pipeline
 		if !visible[flow.Aggregate] {
 			flow.LatestUnsuccessful = []operator.UnsuccessfulCommand{}
 		}
+		if !seesAll {
+			hideReasons(&flow.Unknown)
+		}
 	}
 
-	// A problem can quote a foreign record, or name a stream of any aggregate type and any tenant.
-	seesAll := !slices.Contains(slices.Collect(maps.Values(visible)), false)
 	isKeyHidden := func(key operator.FailingKey) bool { return !visible[key.Aggregate] }
 	for i := range out.Consumers {
 		consumer := &out.Consumers[i]
 		consumer.FailingKeys = slices.DeleteFunc(slices.Clone(consumer.FailingKeys), isKeyHidden)
 		consumer.HiddenKeys = len(status.Consumers[i].FailingKeys) - len(consumer.FailingKeys)
-		if !seesAll && consumer.Problem != "" {
-			consumer.Problem = "the subcommand `consumer list` shows the reason"
+		if seesAll {
+			continue
+		}
+
+		hideReasons(&consumer.Problem, &consumer.Unknown)
+		if consumer.Rebuild != nil {
+			consumer.Rebuild = new(*consumer.Rebuild)
+			hideReasons(&consumer.Rebuild.Problem)
 		}
 	}
 
 	return &out
+}
+
+// hideReasons replaces the reasons that are not empty. A reason can quote a server or a foreign record, or name a
+// stream of any aggregate type and any tenant.
+func hideReasons(reasons ...*string) {
+	for _, reason := range reasons {
+		if *reason != "" {
+			*reason = "the subcommand `consumer list` shows the reason"
+		}
+	}
 }
 
 // visibleAggregates reports, for each aggregate type or boundary in the status, whether the caller may see its
@@ -64,6 +82,10 @@ func (h *handler) visibleAggregates(caller principal.Principal, status *operator
 	for _, consumer := range status.Consumers {
 		for _, input := range consumer.Reads {
 			visible[input.Aggregate] = mayRepair
+		}
+
+		if consumer.Unknown != "" { // It may read further types, whose names are unknown.
+			visible[""] = mayRepair
 		}
 	}
 

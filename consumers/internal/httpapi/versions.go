@@ -17,6 +17,12 @@ var dropVersionParams = []api.QueryParam{
 
 func (h *handler) listVersions(ctx context.Context, _ *api.Call) (operator.VersionList, error) {
 	versions, err := h.Admin.ListVersions(ctx)
+	if !h.viewerOf(ctx).seesForeign {
+		for i := range versions {
+			hideReasons(&versions[i].Problem, &versions[i].Unknown)
+		}
+	}
+
 	return operator.VersionList{Items: orEmpty(versions)}, err
 }
 

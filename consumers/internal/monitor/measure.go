@@ -16,7 +16,11 @@ import (
 
 // measure reads the current state from PostgreSQL and Kafka, and builds the status. The caller must hold mu.
 func (m *Monitor) measure(ctx context.Context) (*operator.PipelineStatus, error) {
-	scope := admin.Scope{Consumers: m.consumers.Consumers, Groups: []string{m.commandGroup()}}
+	scope := admin.Scope{
+		Consumers:   m.consumers.Consumers,
+		Groups:      []string{m.commandGroup()},
+		StepTimeout: admin.ListingStepTimeout,
+	}
 	measurement, err := m.consumers.Measure(ctx, scope)
 	if err != nil {
 		return nil, err
@@ -27,10 +31,7 @@ func (m *Monitor) measure(ctx context.Context) (*operator.PipelineStatus, error)
 		status.Aggregates = append(status.Aggregates, m.aggregateStatus(ctx, measurement, log))
 	}
 
-	if status.Consumers, err = measurement.Statuses(ctx); err != nil {
-		return nil, err
-	}
-
+	status.Consumers = measurement.Statuses(ctx)
 	m.addRates(status, measurement.Ends)
 	return status, nil
 }
@@ -46,7 +47,7 @@ func (m *Monitor) aggregateStatus(
 	ctx context.Context, measurement *admin.Measurement, aggregate string,
 ) operator.AggregateFlow {
 	stats := m.commands.Of(aggregate)
-	partitions := measurement.Lag(ctx, m.commandGroup(), m.topicsOf(aggregate).Commands)
+	partitions, err := measurement.Lag(ctx, m.commandGroup(), m.topicsOf(aggregate).Commands)
 	status := operator.AggregateFlow{
 		Aggregate:          aggregate,
 		BuiltIn:            slices.Contains(m.builtInLogs, aggregate),
@@ -61,6 +62,10 @@ func (m *Monitor) aggregateStatus(
 		Followers:          followedStores(aggregate, partitions, measurement.Followers(m.commandGroup())),
 		Waiting:            admin.TotalLag(partitions),
 	}
+	if err != nil {
+		status.Unknown = err.Error()
+	}
+
 	for i := range stats.LatestUnsuccessful {
 		outcome := &stats.LatestUnsuccessful[i]
 		unsuccessful := operator.UnsuccessfulCommandOf(outcome)
@@ -102,11 +107,15 @@ func (m *Monitor) addRates(status *operator.PipelineStatus, ends kadm.ListedOffs
 	processed := map[string]int64{}
 	for i := range status.Consumers {
 		consumer := &status.Consumers[i]
-		processed[consumer.Name] = m.processedBy(consumer, ends)
-		if m.last != nil {
+		if consumer.Lag != operator.Unknown {
+			processed[consumer.Name] = m.processedBy(consumer, ends)
+		}
+
+		now, isKnown := processed[consumer.Name]
+		before, wasKnown := m.processed[consumer.Name]
+		if isKnown && wasKnown && m.last != nil {
 			if elapsed := status.Time.Sub(m.last.Time); elapsed < maxRateInterval {
-				records := processed[consumer.Name] - m.processed[consumer.Name]
-				consumer.Rate = max(0, float64(records)/elapsed.Seconds())
+				consumer.Rate = max(0, float64(now-before)/elapsed.Seconds())
 			}
 		}
 

@@ -17,8 +17,8 @@ import (
 const (
 	// cacheTTL is how long callers share one measurement, so that many browsers cost as much as one browser.
 	cacheTTL = time.Second
-	// measureTimeout limits a measurement.
-	measureTimeout = 5 * time.Second
+	// measureTimeout limits a measurement. It leaves time for the statuses after both steps of Measure have timed out.
+	measureTimeout = 2*admin.ListingStepTimeout + 2*time.Second
 	// maxRateInterval is the longest time between two measurements from which a rate is calculated.
 	maxRateInterval = 10 * time.Second
 )
@@ -41,9 +41,8 @@ type Monitor struct {
 	mu sync.Mutex
 	// last is the result of the last successful measurement, or nil.
 	last *operator.PipelineStatus
-	// lastErr is the error of the measurement that ended at lastAttempt.
-	lastErr     error
-	lastAttempt time.Time
+	// lastEnded is when that measurement ended. During an outage, that is several seconds after last.Time.
+	lastEnded time.Time
 	// processed is the number of records that each consumer had processed at the last measurement.
 	processed map[string]int64
 }
@@ -68,10 +67,8 @@ func (m *Monitor) Status(ctx context.Context) (*operator.PipelineStatus, error) 
 	switch {
 	case ctx.Err() != nil: // The caller has waited too long for the lock.
 		return nil, ctx.Err()
-	case m.last != nil && time.Since(m.last.Time) < cacheTTL:
+	case m.last != nil && time.Since(m.lastEnded) < cacheTTL:
 		return m.last, nil
-	case m.lastErr != nil && time.Since(m.lastAttempt) < cacheTTL:
-		return nil, m.lastErr
 	}
 
 	// Other callers may be waiting for the result, so this caller must not cancel the measurement.
@@ -79,13 +76,12 @@ func (m *Monitor) Status(ctx context.Context) (*operator.PipelineStatus, error) 
 	defer cancel()
 
 	status, err := m.measure(ctx)
-	m.lastErr = err
-	m.lastAttempt = time.Now()
 	if err != nil {
 		return nil, err
 	}
 
 	m.last = status
+	m.lastEnded = time.Now()
 	return status, nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -47,6 +46,8 @@ type Driver struct {
 	goroutines sync.WaitGroup
 	// switchBackoff is used only by the goroutine of Run.
 	switchBackoff switchBackoff
+	// switchFailure is also used only by that goroutine.
+	switchFailure switchFailure
 
 	mu struct {
 		sync.Mutex
@@ -55,6 +56,8 @@ type Driver struct {
 		versions    []Version
 		runners     map[int]*versionRunner // by version number
 		lastError   string                 // the reason for Ready; empty after a successful check
+		// rebuildError is the value of lastError that concerns the version that is being built, or "".
+		rebuildError string
 	}
 }
 
@@ -166,6 +169,7 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 
 		var ok bool
 		switched, ok = d.advanceVersion(ctx, version)
+		d.attributeError(version, ok)
 		if !ok {
 			anyFailed = true
 		}
@@ -215,16 +219,11 @@ func (d *Driver) advanceVersion(ctx context.Context, version Version) (switched,
 	}
 
 	isComplete := version.State == operator.VersionBuilding && running.isIndexed.Load()
-	if !isComplete || !d.switchBackoff.allows(version.Number, time.Now()) {
+	if !isComplete {
 		return false, true
 	}
 
-	began := time.Now()
-	switched, err = d.cfg.Store.Switch(ctx, version.Number, d.reachableEnds(version.Number))
-	if !switched {
-		d.switchBackoff.recordFailure(began, time.Now())
-	}
-
+	switched, err = d.trySwitch(ctx, version.Number)
 	if err != nil {
 		d.recordError(ctx, fmt.Sprintf("cannot switch to version %d", version.Number), err)
 		return false, false
@@ -497,24 +496,6 @@ func (d *Driver) Ready() (bool, string) {
 	}
 
 	return activeRunner.Ready()
-}
-
-// Problem returns the reason why a version that this process updates does not advance, or "".
-func (d *Driver) Problem() string {
-	d.mu.Lock()
-	lastError := d.mu.lastError
-	d.mu.Unlock()
-
-	runners := d.Runners()
-	for _, version := range slices.Sorted(maps.Keys(runners)) {
-		for _, partition := range runners[version].Status().Partitions {
-			if partition.Problem != "" {
-				return fmt.Sprintf("%s: %s", partition.Partition, partition.Problem)
-			}
-		}
-	}
-
-	return lastError
 }
 
 // Waiting reports whether the active version will become ready without an operator's help (see runner.Runner.Waiting).

@@ -117,21 +117,23 @@ func (r *Runner) watchEnds(ctx context.Context) {
 	}
 
 	const intervalsWhileKeepingUp = 6
+	hasFailed := false
 	for interval := 1; backoff.Sleep(ctx, r.cfg.EndsInterval) == nil; interval++ {
 		workers := r.ownedWorkers()
 		anyBehind := slices.ContainsFunc(workers, func(w *worker) bool { return !w.usesSharedFeed() })
-		if !anyBehind && interval%intervalsWhileKeepingUp != 0 {
+		if !anyBehind && !hasFailed && interval%intervalsWhileKeepingUp != 0 {
 			continue
 		}
 
-		ends, err := r.kafka.ends(ctx, readUncommitted, r.topics...)
-		if err != nil {
-			continue // lag is out of date until the next attempt
-		}
-
+		// The result lacks the partitions that have failed, and still has the others.
+		ends, _ := r.kafka.adm.ListEndOffsets(ctx, r.topics...)
+		hasFailed = false
 		for _, w := range workers {
-			if end, ok := ends.Lookup(w.partition.Topic, w.partition.Number); ok {
+			if end, ok := ends.Lookup(w.partition.Topic, w.partition.Number); ok && end.Err == nil {
 				w.observeEnd(end.Offset)
+			} else {
+				w.missEnd()
+				hasFailed = true
 			}
 		}
 	}

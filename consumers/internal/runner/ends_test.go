@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // With requests for each topic, a read model of many aggregate types could never switch within its timeout.
@@ -29,4 +30,24 @@ func TestEndsListsAllTopicsTogether(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, ends, partitions*topics)
 	assert.EqualValues(t, 2, requests.Hits(), "one request for the starts, and one for the ends")
+}
+
+// The metrics omit an unknown lag. A lag of 0 would claim that the partition has caught up.
+func TestTheLagOfAPartitionWithoutAnEndIsUnknown(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 2, "order")
+	r, _ := start(t, config(t, log, newMemorySink()))
+	hasLags := func(first, second int64) func() bool {
+		return func() bool {
+			partitions := r.Status().Partitions
+			return len(partitions) == 2 && partitions[0].Lag == first && partitions[1].Lag == second
+		}
+	}
+	awaitReady(t, r)
+
+	fault := log.Cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Partitions: []int32{1}, Count: -1})
+	poll.Until(t, "only the lag of partition 1 is unknown", hasLags(0, -1))
+
+	fault.Remove()
+	poll.Until(t, "it is known again", hasLags(0, 0))
 }

@@ -169,7 +169,15 @@ func (w *worker) observeEnd(end int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.status.End = max(w.mu.status.End, end)
+	w.mu.isEndOutdated = false
 	w.chooseFeedLocked(endJustObserved)
+}
+
+// missEnd records that the end of the log cannot be read, for example because the partition has no leader.
+func (w *worker) missEnd() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.isEndOutdated = true
 }
 
 // fetchFailed handles an error of the feed, which was reading at an offset.

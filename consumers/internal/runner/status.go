@@ -34,6 +34,8 @@ type Status struct {
 	Ready bool
 	// Reason explains why the runner is not ready.
 	Reason string
+	// Problem is the first problem of a partition, or the reason why the consumer group cannot be joined, or "".
+	Problem string
 	// Partitions are the partitions that this member owns, ordered by topic and number.
 	Partitions []PartitionStatus
 }
@@ -93,11 +95,15 @@ func (r *Runner) Status() Status {
 		if partition.State == Stopped {
 			status.setNotReady("%s stopped: %s", partition.Partition, partition.Reason)
 		}
+		if partition.Problem != "" && status.Problem == "" {
+			status.Problem = fmt.Sprintf("%s: %s", partition.Partition, partition.Problem)
+		}
 	}
 
 	switch {
 	case !joined && groupError != "":
 		status.setNotReady("the consumer group is not joined: %s", groupError)
+		status.Problem = "the consumer group cannot be joined: " + groupError
 	case !joined:
 		status.setNotReady("the consumer group is not joined yet")
 	case targets == nil:
@@ -134,6 +140,7 @@ func (w *worker) status() PartitionStatus {
 	status := w.mu.status
 	held := w.mu.held
 	applying := w.mu.applying
+	isEndOutdated := w.mu.isEndOutdated
 	w.mu.Unlock()
 
 	limit := w.runner.cfg.UnreadyAfter
@@ -155,7 +162,8 @@ func (w *worker) status() PartitionStatus {
 	}
 
 	status.Lag = -1
-	if status.End >= 0 {
+	// An outdated end proves that a partition is behind, but not that it has caught up.
+	if status.End >= 0 && (!isEndOutdated || status.End > status.Checkpoint.Next) {
 		status.Lag = max(0, status.End-status.Checkpoint.Next)
 	}
 

@@ -72,6 +72,8 @@ type worker struct {
 		interrupt error
 		// status is the partition's entry in Runner.Status.
 		status PartitionStatus
+		// isEndOutdated is true if the last attempt to read the partition's end has failed.
+		isEndOutdated bool
 		// outOfRange is the offset that the brokers reported as out of range, or 0.
 		outOfRange int64
 		// held describes a batch that the sink holds back, and applying one that the sink has not finished.

@@ -28,6 +28,8 @@ func (*fakePipeline) Status(context.Context) (*operator.PipelineStatus, error) {
 		Consumers: []operator.ConsumerStatus{{
 			Name:    "payments",
 			Problem: "iban",
+			Unknown: "db-1",
+			Rebuild: &operator.Rebuild{Problem: "secret"},
 		}, {
 			Name:        "mails",
 			FailingKeys: []operator.FailingKey{{Key: "smtp", Aggregate: "user"}, {Key: "dhl", Aggregate: "order"}},
@@ -36,6 +38,10 @@ func (*fakePipeline) Status(context.Context) (*operator.PipelineStatus, error) {
 }
 
 func (*fakePipeline) ClearCache() {}
+
+func (*fakePipeline) ListVersions(context.Context) ([]operator.ProjectionVersion, error) {
+	return []operator.ProjectionVersion{{State: operator.VersionBuilding, Problem: "secret"}}, nil
+}
 
 func (*fakePipeline) Rebuild(_ context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	if request.Projection != "orders" {
@@ -67,6 +73,11 @@ func TestPipeline(t *testing.T) {
 		{"a/admin", http.MethodPost, "/v1/pipeline/nothing/rebuild", 404, ""},
 		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"problem":"iban"`},
 		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"problem":"the subcommand`},
+		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"unknown":"the subcommand`},
+		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"total":0,"problem":"the subcommand`},
+		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"total":0,"problem":"secret"`},
+		{"a/auditor", http.MethodGet, "/v1/pipeline/versions", 200, `"problem":"the subcommand`},
+		{"a/admin", http.MethodGet, "/v1/pipeline/versions", 200, `"problem":"secret"`},
 		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"failingKeys":[{"key":"smtp"`},
 		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"failingKeys":[{"key":"dhl"`},
 		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"hiddenKeys":1`},

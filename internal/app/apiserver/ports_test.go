@@ -39,9 +39,9 @@ func (e *echoAdmin) changed(ctx context.Context, request any) (operator.Changed,
 	return operator.Changed{Consumer: text}, err
 }
 
-func (e *echoAdmin) List(ctx context.Context, name string) ([]operator.ConsumerStatus, error) {
+func (e *echoAdmin) List(ctx context.Context, name string) (operator.ConsumerList, error) {
 	text, err := e.echo(ctx, name)
-	return []operator.ConsumerStatus{{Name: text, Problem: "iban"}}, err
+	return operator.ConsumerList{Items: []operator.ConsumerStatus{{Name: text, Problem: "iban"}}}, err
 }
 
 func (e *echoAdmin) Pause(ctx context.Context, request operator.PauseRequest) (operator.Changed, error) {

@@ -44,6 +44,10 @@ const (
 	problemPrefix = "problem/"
 )
 
+// RebuildOf returns the name under which the problem of a consumer's rebuild is reported. It differs from the
+// consumer's name, because the processes of two releases can have different problems at the same time.
+func RebuildOf(consumer string) string { return consumer + "/rebuild" }
+
 // requestTimeout limits each read and write.
 const requestTimeout = 10 * time.Second
 

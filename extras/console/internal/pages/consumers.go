@@ -21,8 +21,8 @@ func (c *consumer) Path() string { return consumerPagePath(c.Name) }
 
 func consumerPagePath(name string) string { return Root + "/pipeline/" + url.PathEscape(name) }
 
-// Health returns the condition that needs attention first: removed, paused, stopped, dead-lettered, behind, waiting or
-// fine.
+// Health returns the condition that needs attention first: removed, paused, stopped, dead-lettered, unknown, behind,
+// waiting or fine.
 func (c *consumer) Health() string {
 	switch {
 	case c.State == operator.StateRemoved:
@@ -33,6 +33,8 @@ func (c *consumer) Health() string {
 		return "stopped"
 	case c.DeadLettered > 0:
 		return "dead-lettered"
+	case c.Unknown != "":
+		return "unknown"
 	case c.Lag >= lagThreshold:
 		return "behind"
 	case c.Waiting > 0 && c.HasPosition(): // A deadline also waits for calls that have not failed.
@@ -77,7 +79,7 @@ func (c *consumer) TimeLeft() string {
 
 // Percent returns the progress of the rebuild, or 0 if there is no rebuild.
 func (c *consumer) Percent() int64 {
-	if c.Rebuild == nil || c.Rebuild.Total == 0 {
+	if c.Rebuild == nil || c.Rebuild.Total <= 0 {
 		return 0
 	}
 
@@ -85,7 +87,10 @@ func (c *consumer) Percent() int64 {
 }
 
 // consumerList is the API's response to a GET of consumersPath.
-type consumerList struct{ Items []*consumer }
+type consumerList struct {
+	Items   []*consumer
+	Unknown string
+}
 
 // consumers shows the consumers of all kinds.
 func (c *call) consumers() error {
@@ -95,7 +100,7 @@ func (c *call) consumers() error {
 	}
 
 	const refreshSeconds = 10 // The API does not cache this list, and reads all dead letters of reactors for it.
-	return c.render("consumers", page{Title: "Consumers", Active: "consumers", Live: refreshSeconds, Data: list.Items})
+	return c.render("consumers", page{Title: "Consumers", Active: "consumers", Live: refreshSeconds, Data: list})
 }
 
 // findConsumer returns the consumer in the request's path. It tries the status of the pipeline first, because that

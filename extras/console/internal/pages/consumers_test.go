@@ -260,3 +260,26 @@ func TestTheWorkOfAStream(t *testing.T) {
 		expectPage(t, b.get(path), http.StatusOK, unknown, "OrderPlaced")
 	})
 }
+
+func TestAnUnknownLagIsNotShownAsZero(t *testing.T) {
+	const orders = `{"name":"orders","kind":"projection","state":"running","running":true,"lag":-1,"deadLetters":-1,
+		"unknown":"no leader","rebuild":{"version":2,"done":-1,"total":-1,"problem":"a view blocks it"},
+		"reads":[{"aggregate":"order","lag":-1,
+			"partitions":[{"owner":"a","lag":-1},{"partition":1,"owner":"a","lag":37}]}]}`
+	for path, shown := range map[string][]string{
+		"/console/":                        {"orders cannot be measured: no leader", "unknown waiting"},
+		"/console/consumers":               {">unknown<", "Not measured: no leader", "may lack consumers"},
+		"/console/pipeline/orders":         {">unknown<", ">37<", "Dead letters: unknown", "a view blocks it"},
+		"/console/pipeline/order/commands": {"Not measured: no broker"},
+	} {
+		t.Run(path, func(t *testing.T) {
+			b := newConsumersFixture(t)
+			b.api.responses["/v1/pipeline"] = `{"aggregates":[{"aggregate":"order","waiting":-1,"unknown":"no broker"}],
+				"consumers":[` + orders + `]}`
+			b.api.responses["/v1/pipeline/consumers"] = `{"unknown":"no database","items":[` + orders + `]}`
+			p := b.get(path)
+			expectPage(t, p, http.StatusOK, shown...)
+			expectAbsent(t, p, "up to date", ">-1")
+		})
+	}
+}

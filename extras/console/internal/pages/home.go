@@ -30,11 +30,13 @@ const lagThreshold = 100
 // liveInterval is the time between two refreshes of a live page, in seconds.
 const liveInterval = 2
 
-// State returns the health of command processing: stopped, behind or fine.
+// State returns the health of command processing: stopped, unknown, behind or fine.
 func (f *flow) State() string {
 	switch {
 	case slices.ContainsFunc(f.Partitions, func(p operator.FlowPartition) bool { return p.Owner == "" }):
 		return "stopped"
+	case f.Unknown != "":
+		return "unknown"
 	case f.Waiting >= lagThreshold:
 		return "behind"
 	}
@@ -130,6 +132,9 @@ func (d *homeData) addLanes(status *pipeline) {
 		case "stopped":
 			text := "No process handles the commands of some " + stats.Aggregate + " partitions"
 			d.Concerns = append(d.Concerns, concern{State: "stopped", Text: text, Link: link})
+		case "unknown":
+			text := "The commands of " + stats.Aggregate + " cannot be measured: " + stats.Unknown
+			d.Concerns = append(d.Concerns, concern{State: "unknown", Text: text, Link: link})
 		case "behind":
 			text := groupDigits(fmt.Sprint(stats.Waiting)) + " commands wait for a decision on " + stats.Aggregate
 			d.Concerns = append(d.Concerns, concern{State: "behind", Text: text, Link: link})
@@ -168,6 +173,8 @@ func (d *homeData) addLanes(status *pipeline) {
 			}
 		case "dead-lettered":
 			text = reader.Name + " has " + formatCount(reader.DeadLettered, "dead letter")
+		case "unknown":
+			text = reader.Name + " cannot be measured: " + reader.Unknown
 		case "behind":
 			text = reader.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(reader.Lag)) + " records"
 			if left := reader.TimeLeft(); left != "" {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 //go:embed templates/*.html
@@ -78,6 +79,7 @@ func parseViews() (views, error) {
 		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
 		"group":  formatInteger,
+		"amount": formatAmount,
 		"count":  formatCount,
 		"device": deviceName,
 		"dict":   dict,
@@ -119,6 +121,15 @@ func parseViews() (views, error) {
 // formatInteger formats an integer of any size, or a pointer to one, with groupDigits.
 func formatInteger(n any) string {
 	return groupDigits(fmt.Sprint(reflect.Indirect(reflect.ValueOf(n))))
+}
+
+// formatAmount is like formatInteger, for a lag or a count that can be operator.Unknown.
+func formatAmount(n any) string {
+	if reflect.ValueOf(n).Int() == operator.Unknown {
+		return "unknown"
+	}
+
+	return formatInteger(n)
 }
 
 // groupDigits inserts a comma between every three digits of a number's whole part.

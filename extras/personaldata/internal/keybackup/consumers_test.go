@@ -103,7 +103,7 @@ func (s *system) pause(name string) {
 	require.NoError(s.t, err)
 	poll.Until(s.t, name+" is paused", func() bool {
 		listed, err := s.consumers().List(s.t.Context(), name)
-		return err == nil && listed[0].State == "paused"
+		return err == nil && listed.Items[0].State == "paused"
 	})
 }
 

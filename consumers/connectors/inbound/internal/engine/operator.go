@@ -29,17 +29,16 @@ func (e *Engine) RetainedGroups() []consumerstate.Group {
 
 // Status implements admin.Consumer. It does not use the measurement.
 func (e *Engine) Status(ctx context.Context, _ *admin.Measurement) (operator.ConsumerStatus, error) {
-	state, err := e.cfg.Store.State(ctx)
-	if err != nil {
-		return operator.ConsumerStatus{}, err
-	}
-
-	summary, err := e.cfg.Store.Summary(ctx)
-	if err != nil {
-		return operator.ConsumerStatus{}, err
-	}
-
 	topic := &operator.InboundTopic{Partitions: []operator.FlowPartition{}}
+	state, stateErr := e.cfg.Store.State(ctx)
+	summary, summaryErr := e.cfg.Store.Summary(ctx)
+	if err := cmp.Or(stateErr, summaryErr); err != nil {
+		status := admin.UnknownStatus()
+		status.Topic = e.cfg.Topic
+		status.Inbound = topic
+		return status, err
+	}
+
 	status := operator.ConsumerStatus{
 		Topic:        e.cfg.Topic,
 		Problem:      state.Problem,
@@ -56,7 +55,12 @@ func (e *Engine) Status(ctx context.Context, _ *admin.Measurement) (operator.Con
 	defer cancel()
 	extent, err := ExtentOf(extentCtx, e.cfg.Client, e.cfg.Topic)
 	if err != nil {
-		status.Problem = cmp.Or(status.Problem, err.Error())
+		status.Lag = operator.Unknown
+		if !errors.Is(err, event.ErrConfig) {
+			return status, err
+		}
+
+		status.Problem = cmp.Or(status.Problem, err.Error()) // The topic is missing, or may not be read.
 		return status, nil
 	}
 
