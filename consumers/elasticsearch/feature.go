@@ -160,6 +160,7 @@ func offNote(index string) string {
 func checkLayouts(ctx context.Context, prog *program.Program, settings *config.Settings, client *elastic.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
+	var errs []error
 	for _, index := range customIndexes(prog, client) {
 		if isBuilt(ctx, settings, index) {
 			continue // The definition has worked before.
@@ -167,11 +168,11 @@ func checkLayouts(ctx context.Context, prog *program.Program, settings *config.S
 
 		err := client.CheckLayout(ctx, index.Name(), index.Layout())
 		if errors.Is(err, event.ErrConfig) {
-			return fmt.Errorf("the index %s: %w", index.Name(), err)
+			errs = append(errs, fmt.Errorf("the index %s: %w", index.Name(), err))
 		}
 	}
 
-	return nil
+	return errors.Join(errs...)
 }
 
 func isBuilt(ctx context.Context, settings *config.Settings, index indexing.Index) bool {

@@ -144,6 +144,10 @@ type SearchIndex interface {
 	OwnSchemaVersion() int
 }
 
+// IndexVersionUnit is what each step of a custom index's Version adds to its OwnSchemaVersion. It is larger than any
+// sum of the schema versions of lists, so a higher Version raises the schema version even if a join is removed.
+const IndexVersionUnit = 1_000_000_000
+
 // MirrorSuffix ends the name of a list's built-in search index: orders_search mirrors orders.
 const MirrorSuffix = "_search"
 

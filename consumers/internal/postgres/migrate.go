@@ -66,6 +66,11 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...rea
 			return err
 		}
 
+		// Check all models first, so that a release with a mistake changes none of them.
+		if err := s.checkModels(ctx, conn, models); err != nil {
+			return err
+		}
+
 		for _, model := range models {
 			if err := s.migrateModel(ctx, conn, cfg, model); err != nil {
 				return err
@@ -81,10 +86,6 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...rea
 func (s catalog) migrateModel(
 	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, model readmodel.ReadModel,
 ) error {
-	if err := s.checkSameSources(ctx, conn, model); err != nil {
-		return err
-	}
-
 	versions, err := s.register(ctx, conn, model)
 	if err != nil {
 		return fmt.Errorf("versions of %s: %w", model.Name(), err)

@@ -2,11 +2,9 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
@@ -23,30 +21,6 @@ func (v *Versions) recordSources(ctx context.Context, version int) error {
 		`UPDATE {meta}.versions SET sources = $3, own_schema_version = $4 WHERE consumer = $1 AND version = $2`,
 		mirror.Name(), version, mirror.Sources(), mirror.OwnSchemaVersion())
 	return v.wrapError("record the sources", err)
-}
-
-// checkSameSources returns an error if a search index has other sources than its active version, but the same own
-// schema version. With fewer sources, its schema version is lower, which would be mistaken for a rollback.
-func (s catalog) checkSameSources(ctx context.Context, conn *pgx.Conn, model readmodel.ReadModel) error {
-	index, ok := model.(readmodel.SearchIndex)
-	if !ok {
-		return nil
-	}
-
-	var hasChanged bool
-	err := conn.QueryRow(ctx, s.SQL(`SELECT EXISTS (SELECT FROM {meta}.versions
-		WHERE consumer = $1 AND state = 'active' AND own_schema_version = $2
-			AND NOT (sources @> $3 AND sources <@ $3))`),
-		index.Name(), index.OwnSchemaVersion(), index.Sources()).Scan(&hasChanged)
-	switch {
-	case err != nil:
-		return fmt.Errorf("sources of %s: %w", index.Name(), err)
-	case hasChanged:
-		return fmt.Errorf("%w: the index %s was built from other lists or events than this program uses; raise its "+
-			"Version to rebuild it", event.ErrConfig, index.Name())
-	default:
-		return nil
-	}
 }
 
 // lockMirrors locks the search indexes of which any version mirrors a read model, and returns their names.

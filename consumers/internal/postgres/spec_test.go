@@ -142,6 +142,62 @@ func TestChangedMigrationIsRejected(t *testing.T) {
 	}
 }
 
+// CompareModels finds what Migrate rejects, also for a version that is still being built.
+func TestCompareModels(t *testing.T) {
+	t.Parallel()
+	cfg := postgres.Config{URL: pgtest.URL(t)}
+	store, err := postgres.Open(t.Context(), cfg)
+	require.NoError(t, err)
+	defer store.Close()
+
+	modelOf := func(schemaVersion int, files map[string]string) readmodel.ReadModel {
+		migrations := fstest.MapFS{}
+		for name, text := range files {
+			migrations[name] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + text)}
+		}
+
+		spec := waiting
+		spec.SchemaVersion = schemaVersion
+		spec.Migrations = migrations
+		return custom.FromSpec(spec)
+	}
+	compare := func(model readmodel.ReadModel) readmodel.Changes {
+		changes, err := store.CompareModels(t.Context(), model)
+		require.NoError(t, err)
+		return changes
+	}
+	requireConflict := func(model readmodel.ReadModel, want string) {
+		conflicts := compare(model).Conflicts
+		require.Len(t, conflicts, 1)
+		require.Contains(t, conflicts[0], want)
+		require.ErrorContains(t, postgres.Migrate(t.Context(), cfg, model), conflicts[0])
+	}
+
+	const table, otherTable = "CREATE TABLE waiting (id text);", "CREATE TABLE waiting (id uuid);"
+	active := modelOf(2, map[string]string{"5_table.sql": table})
+	require.Zero(t, compare(active), "in an empty database")
+	require.NoError(t, postgres.Migrate(t.Context(), cfg, active))
+	require.Zero(t, compare(active))
+
+	requireConflict(modelOf(2, map[string]string{"5_table.sql": table, "4_early.sql": "SELECT 1;"}), "4_early.sql")
+	requireConflict(modelOf(2, map[string]string{"5_table.sql": otherTable, "6_more.sql": "CREATE TABLE more ();"}),
+		"5_table.sql")
+	assert.Zero(t, count(t, store, "SELECT count(*) FROM pg_tables WHERE tablename = 'more'"),
+		"a rejected release must run no migration")
+
+	older := compare(modelOf(1, map[string]string{"5_table.sql": otherTable}))
+	assert.Empty(t, older.Conflicts)
+	assert.Len(t, older.Reversals, 1)
+
+	building := modelOf(3, map[string]string{"5_table.sql": table})
+	require.NoError(t, postgres.Migrate(t.Context(), cfg, building))
+	versions, err := store.Versions(building)
+	require.NoError(t, err)
+	_, err = versions.Prepare(t.Context(), 2)
+	require.NoError(t, err)
+	requireConflict(modelOf(3, map[string]string{"5_table.sql": otherTable}), "5_table.sql")
+}
+
 // Escaped backslashes remain unchanged; U+0000 is replaced.
 func TestJSON(t *testing.T) {
 	for text, want := range map[string]string{

@@ -2,127 +2,197 @@ package postgres
 
 import (
 	"context"
-	"crypto/sha256"
+	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
-// checkUnchanged returns an error if the definition of a model has changed since the version was created. For a list,
-// the definition is the result of readmodel.Declared.Declares. For a custom projection, it is the migration files. A
-// migration does not run twice, so without this check the change would silently have no effect.
+// This file keeps a read model from changing without a higher version. A migration does not run twice, and rows are
+// not computed again, so such a change would silently have no effect. readmodel.Compare has the rules.
 //
-// The checksums are stored in the SQL comment on the version's schema, as words of the form "<number>=<checksum>".
-func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, model readmodel.ReadModel, version int) error {
-	declared, ok := model.(readmodel.Declared)
-	if !ok {
-		return nil
+// The checksums of a version are stored in the SQL comment on its schema, as words of the form "<number>=<checksum>"
+// for migrations, and "declared=<checksum>" for a declaration.
+
+// declarationKey is the key of readmodel.Fingerprint.Declaration in the comment on a schema.
+const declarationKey = "declared"
+
+// reader is a pool or a connection.
+type reader interface {
+	querier
+	pg.Querier
+}
+
+// CompareModels returns how the models differ from their versions in the database. Migrate fails if there is a
+// conflict. CompareModels changes nothing, and finds nothing in an empty database.
+func (s *Store) CompareModels(ctx context.Context, models ...readmodel.ReadModel) (readmodel.Changes, error) {
+	changes, err := s.compareModels(ctx, s.pool, models)
+	if pg.IsMissing(pg.SQLState(err)) {
+		return readmodel.Changes{}, nil
 	}
 
-	schema := s.Version(model.Name(), version)
-	comment, _, err := s.Note(ctx, conn, schema)
+	return changes, err
+}
+
+// checkModels returns an error that wraps event.ErrConfig and names all conflicts of the models.
+func (s catalog) checkModels(ctx context.Context, conn *pgx.Conn, models []readmodel.ReadModel) error {
+	changes, err := s.compareModels(ctx, conn, models)
 	if err != nil {
 		return err
 	}
 
-	stored := map[string]string{}
-	for _, word := range strings.Fields(comment) {
-		if number, sum, ok := strings.Cut(word, "="); ok {
-			stored[number] = sum
+	return errorOf(changes)
+}
+
+func (s catalog) compareModels(
+	ctx context.Context, db reader, models []readmodel.ReadModel,
+) (readmodel.Changes, error) {
+	var all readmodel.Changes
+	for _, model := range models {
+		recorded, err := s.relevantFingerprints(ctx, db, model)
+		if err != nil {
+			return readmodel.Changes{}, fmt.Errorf("versions of %s: %w", model.Name(), err)
 		}
+
+		changes, err := readmodel.Compare(model, recorded...)
+		if err != nil {
+			return readmodel.Changes{}, err
+		}
+
+		all.Conflicts = append(all.Conflicts, changes.Conflicts...)
+		all.Reversals = append(all.Reversals, changes.Reversals...)
 	}
 
-	current, err := checksumMigrations(model.Migrations())
+	return all, nil
+}
+
+// errorOf returns nil if there are no conflicts.
+func errorOf(changes readmodel.Changes) error {
+	var errs []error
+	for _, conflict := range changes.Conflicts {
+		errs = append(errs, fmt.Errorf("%w: %s", event.ErrConfig, conflict))
+	}
+
+	return errors.Join(errs...)
+}
+
+// relevantFingerprints returns the fingerprint of a model's active version. If that version has another schema version,
+// it adds those of the versions with the model's schema version, because the model may continue one of them.
+func (s catalog) relevantFingerprints(
+	ctx context.Context, db reader, model readmodel.ReadModel,
+) ([]readmodel.Fingerprint, error) {
+	type storedVersion struct {
+		Number, SchemaVersion, OwnSchemaVersion int
+		Sources                                 []string
+		State                                   operator.VersionState
+	}
+	rows, _ := db.Query(ctx, s.SQL(`SELECT version, schema_version, coalesce(own_schema_version, 0), sources, state
+		FROM {meta}.versions WHERE consumer = $1 AND (state = 'active' OR schema_version = $2)`),
+		model.Name(), model.SchemaVersion())
+	versions, err := pgx.CollectRows(rows, pgx.RowToStructByPos[storedVersion])
 	if err != nil {
-		return fmt.Errorf("migrations of %s: %w", model.Name(), err)
+		return nil, err
 	}
 
-	hasDeclaration := declared.Declares() != ""
-	if hasDeclaration {
-		sum := sha256.Sum256([]byte(declared.Declares()))
-		current = map[string]migrationFile{"declared": {sum: fmt.Sprintf("%x", sum[:checksumBytes])}}
-	}
-
-	for number, file := range current {
-		if sum, ok := stored[number]; !ok || sum == file.sum {
-			continue
+	var fingerprints []readmodel.Fingerprint
+	for _, version := range versions {
+		fingerprint, err := s.readChecksums(ctx, db, s.Version(model.Name(), version.Number))
+		if err != nil {
+			return nil, err
 		}
 
-		_, isIndex := model.(readmodel.SearchIndex)
-		if isIndex && !strings.HasSuffix(model.Name(), readmodel.MirrorSuffix) {
-			return fmt.Errorf("%w: the index %s was built with another Definition, other joins, other event types or "+
-				"other personal fields than this program has; raise its Version to rebuild it",
-				event.ErrConfig, model.Name())
+		fingerprint.SchemaVersion = version.SchemaVersion
+		fingerprint.OwnSchemaVersion = version.OwnSchemaVersion
+		fingerprint.Sources = slices.Sorted(slices.Values(version.Sources))
+		if version.State == operator.VersionActive && version.SchemaVersion == model.SchemaVersion() {
+			return []readmodel.Fingerprint{fingerprint}, nil
 		}
 
-		if hasDeclaration {
-			return fmt.Errorf("%w: %s was filled for other fields of Search (in a search index, also of List) or "+
-				"other relations than this program declares; raise cqrsflow.ListVersion of the aggregate to rebuild it",
-				event.ErrConfig, model.Name())
-		}
-
-		return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its SchemaVersion "+
-			"to have them rebuilt, or put the change into a new file", event.ErrConfig, model.Name(), file.name)
+		fingerprints = append(fingerprints, fingerprint)
 	}
 
-	words := []string{"migrations"}
-	for _, number := range slices.Sorted(maps.Keys(current)) {
-		words = append(words, number+"="+current[number].sum)
+	return fingerprints, nil
+}
+
+// checkUnchanged returns an error if a model conflicts with one of its versions, which must have the model's schema
+// version. Otherwise it stores the checksums that the version lacks.
+func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, model readmodel.ReadModel, version int) error {
+	schema := s.Version(model.Name(), version)
+	stored, err := s.readChecksums(ctx, conn, schema)
+	if err != nil {
+		return err
 	}
 
-	// A release with fewer migrations is an older release, which must not overwrite the checksums.
-	text := strings.Join(words, " ")
-	if text == comment || len(current) < len(stored) {
+	stored.SchemaVersion = model.SchemaVersion()
+	changes, err := readmodel.Compare(model, stored)
+	if err != nil {
+		return err
+	}
+	if err := errorOf(changes); err != nil {
+		return err
+	}
+
+	current, err := readmodel.FingerprintOf(model)
+	if err != nil {
+		return err
+	}
+
+	// An older release must keep the checksums of the migrations that it lacks.
+	if current.Migrations != nil {
+		maps.Copy(current.Migrations, stored.Migrations)
+	}
+
+	comment := formatChecksums(current)
+	if comment == formatChecksums(stored) {
 		return nil
 	}
 
-	if _, err := conn.Exec(ctx, s.Comment("SCHEMA "+quote(schema), text)); err != nil {
+	if _, err := conn.Exec(ctx, s.Comment("SCHEMA "+quote(schema), comment)); err != nil {
 		return fmt.Errorf("comment on schema %s: %w", schema, err)
 	}
 
 	return nil
 }
 
-// checksumBytes is how many bytes of a SHA-256 hash are stored.
-const checksumBytes = 8
-
-// migrationFile is a migration file. sum is the checksum of its statements, without comments and extra spaces.
-type migrationFile struct{ name, sum string }
-
-// checksumMigrations returns the migration files by number.
-func checksumMigrations(files fs.FS) (map[string]migrationFile, error) {
-	names, err := fs.Glob(files, "*.sql")
+// readChecksums returns a fingerprint with only the checksums of a schema. It has none if the schema does not exist.
+func (s catalog) readChecksums(ctx context.Context, db pg.Querier, schema string) (readmodel.Fingerprint, error) {
+	comment, _, err := s.Note(ctx, db, schema)
 	if err != nil {
-		return nil, err
+		return readmodel.Fingerprint{}, err
 	}
 
-	out := map[string]migrationFile{}
-	for _, name := range names {
-		text, err := fs.ReadFile(files, name)
-		if err != nil {
-			return nil, err
+	fingerprint := readmodel.Fingerprint{Migrations: map[int64]string{}}
+	for word := range strings.FieldsSeq(comment) {
+		key, sum, _ := strings.Cut(word, "=")
+		if number, err := strconv.ParseInt(key, 10, 64); err == nil {
+			fingerprint.Migrations[number] = sum
+		} else if key == declarationKey {
+			fingerprint.Declaration = sum
 		}
-
-		hasher := sha256.New()
-		for line := range strings.Lines(string(text)) {
-			line = strings.Join(strings.Fields(line), " ")
-			isComment := strings.HasPrefix(line, "--") && !strings.HasPrefix(line, "-- +goose")
-			if line != "" && !isComment {
-				fmt.Fprintln(hasher, line)
-			}
-		}
-
-		// The number consists of the digits at the start of the file name.
-		number := name[:len(name)-len(strings.TrimLeft(name, "0123456789"))]
-		out[number] = migrationFile{name, fmt.Sprintf("%x", hasher.Sum(nil)[:checksumBytes])}
 	}
 
-	return out, nil
+	return fingerprint, nil
+}
+
+// formatChecksums returns the comment that readChecksums reads.
+func formatChecksums(fingerprint readmodel.Fingerprint) string {
+	words := []string{"migrations"}
+	for _, number := range slices.Sorted(maps.Keys(fingerprint.Migrations)) {
+		words = append(words, fmt.Sprintf("%05d=%s", number, fingerprint.Migrations[number]))
+	}
+
+	if fingerprint.Declaration != "" {
+		words = append(words, declarationKey+"="+fingerprint.Declaration)
+	}
+
+	return strings.Join(words, " ")
 }

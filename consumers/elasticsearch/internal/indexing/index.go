@@ -47,10 +47,6 @@ type Join struct {
 	List  *listing.List
 }
 
-// customVersionUnit is larger than any sum of the schema versions of lists. So a higher Custom.Version raises the
-// schema version even if a join is removed.
-const customVersionUnit = 1_000_000_000
-
 var (
 	_ readmodel.SearchIndex = Index{}
 	_ readmodel.Declared    = Index{}
@@ -159,7 +155,7 @@ func (x Index) OwnSchemaVersion() int {
 		return elastic.Definition
 	}
 
-	return elastic.Definition + x.Custom.Version*customVersionUnit
+	return elastic.Definition + x.Custom.Version*readmodel.IndexVersionUnit
 }
 
 // Declares implements readmodel.Declared. It describes the fields that the documents contain.
