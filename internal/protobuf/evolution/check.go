@@ -2,6 +2,7 @@ package evolution
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -40,14 +41,20 @@ func (h History) Check(ctx context.Context, program Program) (Result, error) {
 		return Result{}, err
 	}
 
-	result, err := h.checkSchemas(ctx, program, recorded.releases)
-	if err != nil {
+	// A problem does not end the check, so that one attempt shows everything that must change.
+	result := Result{PersonalStores: union(recorded.inventories).PersonalStores, changed: map[string]any{}}
+	var errs []error
+	for _, typ := range program.Types {
+		errs = append(errs, h.checkSchemas(ctx, typ, program.ListVersions[typ.Name], recorded.releases, &result))
+	}
+
+	result.warn(clearTextSummary, findIneffectiveMarks(program.Types)...)
+	errs = append(errs, h.checkInventory(ctx, program, recorded.inventories, &result))
+	if err := errors.Join(errs...); err != nil {
 		return Result{}, err
 	}
 
-	result.PersonalStores = union(recorded.inventories).PersonalStores
-	err = h.checkInventory(ctx, program, recorded.inventories, &result)
-	return result, err
+	return result, nil
 }
 
 // Record runs the same checks as Check, and then adds the program to the history. A process must call Record before it
@@ -80,59 +87,70 @@ func (r *Result) warn(summary string, details ...string) {
 	}
 }
 
-// checkSchemas compares the aggregate types with the recorded releases, and collects the releases that Record must
-// write.
+// checkSchemas compares an aggregate type with the recorded releases. It adds the warnings, and the releases that
+// Record must write, to result.
 func (h History) checkSchemas(
 	ctx context.Context,
-	program Program,
+	typ *aggregates.Type,
+	listVersion int,
 	recorded map[string]*release,
-) (Result, error) {
-	result := Result{changed: map[string]any{}}
-	for _, typ := range program.Types {
-		current, err := releaseOf(typ, program.ListVersions[typ.Name])
-		if err != nil {
-			return Result{}, err
-		}
-
-		conflicts, tolerated := compareWithHistory(current, recorded)
-		if err := h.checkUnused(ctx, typ, conflicts); err != nil {
-			return Result{}, err
-		}
-
-		newMarks := findNewMarks(current, recorded)
-		if _, ranBefore := recorded[current.key()]; !ranBefore {
-			var unused []finding
-			if newMarks, unused, err = h.splitUnused(ctx, typ, newMarks); err != nil {
-				return Result{}, err
-			}
-
-			conflicts = append(conflicts, unused...)
-		}
-
-		// No event was written with the conflicting schemas. They must be discarded, because the program is about to
-		// write events of the same types, which would then appear to have those schemas.
-		for _, conflict := range conflicts {
-			conflict.discard()
-			result.changed[conflict.recorded.key()] = conflict.recorded
-		}
-
-		if !reflect.DeepEqual(recorded[current.key()], current) {
-			result.changed[current.key()] = current
-		}
-
-		result.warn(clearTextSummary, messagesOf(newMarks)...)
-		result.warn(rollbackSummary, messagesOf(tolerated)...)
-		result.warn(rollbackSummary, findLowerVersion(current, recorded)...)
+	result *Result,
+) error {
+	current, err := releaseOf(typ, listVersion)
+	if err != nil {
+		return err
 	}
 
-	result.warn(clearTextSummary, findIneffectiveMarks(program.Types)...)
-	return result, nil
+	conflicts, tolerated := compareWithHistory(current, recorded)
+	if err := h.checkUnused(ctx, typ, conflicts); err != nil {
+		return err
+	}
+
+	newMarks := findNewMarks(current, recorded)
+	if _, ranBefore := recorded[current.key()]; !ranBefore {
+		var unused []finding
+		if newMarks, unused, err = h.splitUnused(ctx, typ, newMarks); err != nil {
+			return err
+		}
+
+		conflicts = append(conflicts, unused...)
+	}
+
+	// No event was written with the conflicting schemas. They must be discarded, because the program is about to write
+	// events of the same types, which would then appear to have those schemas.
+	for _, conflict := range conflicts {
+		conflict.discard()
+		result.changed[conflict.recorded.key()] = conflict.recorded
+	}
+
+	if !reflect.DeepEqual(recorded[current.key()], current) {
+		result.changed[current.key()] = current
+	}
+
+	result.warn(clearTextSummary, messagesOf(newMarks)...)
+	result.warn(rollbackSummary, messagesOf(tolerated)...)
+	if lower, isLower := findLowerVersion(current, recorded); isLower {
+		result.warn(rollbackSummary, fmt.Sprintf(lowerVersionFormat, typ.Name, lower.option, lower.own, lower.highest))
+	}
+
+	return nil
 }
 
-// findLowerVersion returns a warning after a rollback to a lower version of the aggregate type or of its list. Lists do
-// not switch back to their earlier version automatically, because old and new processes would undo each other's switch
-// during a rolling update.
-func findLowerVersion(own *release, recorded map[string]*release) []string {
+// lowerVersionFormat is the warning after a rollback to a lower version. Lists do not switch back to their earlier
+// version automatically, because old and new processes would undo each other's switch during a rolling update.
+const lowerVersionFormat = "the aggregate %s has %s %d, but a release with %d has run; if its list was rebuilt, the " +
+	"list and its deadlines stand still, unless you have run `cqrsflow migrate` with this release"
+
+// lowerVersion is a version of the program that is lower than that of a recorded release.
+type lowerVersion struct {
+	// option is the function that sets the version.
+	option       string
+	own, highest int
+}
+
+// findLowerVersion reports whether a release has a lower version of the aggregate type, or of its list, than a recorded
+// one.
+func findLowerVersion(own *release, recorded map[string]*release) (lowerVersion, bool) {
 	var highest uint32
 	var highestOfList int
 	for _, other := range recorded {
@@ -146,16 +164,14 @@ func findLowerVersion(own *release, recorded map[string]*release) []string {
 		}
 	}
 
-	const format = "the aggregate %s has %s %d, but a release with %d has run; if its list was rebuilt, the list " +
-		"and its deadlines stand still, unless you have run `cqrsflow migrate` with this release"
 	switch {
 	case highest > own.Version:
-		return []string{fmt.Sprintf(format, own.Aggregate, "decider.Version", own.Version, highest)}
+		return lowerVersion{option: "decider.Version", own: int(own.Version), highest: int(highest)}, true
 	case own.ListVersion > 0 && highestOfList > own.ListVersion:
-		return []string{fmt.Sprintf(format, own.Aggregate, "cqrsflow.ListVersion", own.ListVersion, highestOfList)}
+		return lowerVersion{option: "cqrsflow.ListVersion", own: own.ListVersion, highest: highestOfList}, true
 	}
 
-	return nil
+	return lowerVersion{}, false
 }
 
 // compareWithHistory compares the program's release with all recorded releases of the same aggregate type. If the

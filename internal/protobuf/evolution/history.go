@@ -1,6 +1,7 @@
 package evolution
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,6 +34,17 @@ type History struct {
 	Writing func(context.Context) (bool, error)
 }
 
+// Record is a record of the history. docs/format/schemas.md describes both fields.
+type Record struct {
+	Key   string
+	Value []byte
+}
+
+// Equal reports whether two records have the same key and the same value.
+func (r Record) Equal(other Record) bool {
+	return r.Key == other.Key && bytes.Equal(r.Value, other.Value)
+}
+
 // contents is what the history has recorded.
 type contents struct {
 	// releases are by key.
@@ -44,7 +56,9 @@ type contents struct {
 // read returns the contents of the history, which is empty if the topic does not exist.
 func (h History) read(ctx context.Context) (contents, error) {
 	recorded := contents{releases: map[string]*release{}}
-	err := h.readTopic(ctx, topology.SchemasTopic(h.Prefix), recorded.add)
+	err := h.readTopic(ctx, topology.SchemasTopic(h.Prefix), func(r *kgo.Record) error {
+		return recorded.add(Record{Key: string(r.Key), Value: r.Value})
+	})
 	return recorded, err
 }
 
@@ -60,8 +74,8 @@ func (h History) PersonalStores(ctx context.Context) ([]string, error) {
 }
 
 // add applies a record of the topic.
-func (c *contents) add(r *kgo.Record) error {
-	key := string(r.Key)
+func (c *contents) add(r Record) error {
+	key := r.Key
 	hasKey := func(v *inventory) bool { return v.key() == key }
 	if r.Value == nil { // an operator has deleted the record
 		delete(c.releases, key)
@@ -76,7 +90,7 @@ func (c *contents) add(r *kgo.Record) error {
 		PersonalStores []string            `json:"personalStores"`
 	}
 	if err := json.Unmarshal(r.Value, &value); err != nil {
-		return fmt.Errorf("%w: the record %s at offset %d is not a release: %w", event.ErrCorrupt, key, r.Offset, err)
+		return fmt.Errorf("%w: the record %s is not a release: %w", event.ErrCorrupt, key, err)
 	}
 
 	switch {

@@ -70,6 +70,16 @@ func (v *inventory) key() string {
 	return fmt.Sprintf("%s%x", inventoryPrefix, sum[:16])
 }
 
+// positionIn returns the index of the inventory among the recorded ones. A new inventory comes after all of them.
+func (v *inventory) positionIn(recorded []*inventory) (position int, isRecorded bool) {
+	position = slices.IndexFunc(recorded, func(other *inventory) bool { return other.key() == v.key() })
+	if position < 0 {
+		return len(recorded), false
+	}
+
+	return position, true
+}
+
 // hasLog reports whether one of the aggregate types is stored in the log.
 func (v *inventory) hasLog(name string) bool {
 	return slices.Contains(slices.Collect(maps.Values(v.Logs)), name)
@@ -96,10 +106,8 @@ func union(inventories []*inventory) *inventory {
 // rollback works.
 func (h History) checkInventory(ctx context.Context, program Program, recorded []*inventory, result *Result) error {
 	own := inventoryOf(program)
-	position := slices.IndexFunc(recorded, func(v *inventory) bool { return v.key() == own.key() })
-	ranBefore := position >= 0
+	position, ranBefore := own.positionIn(recorded)
 	if !ranBefore {
-		position = len(recorded)
 		result.changed[own.key()] = own
 	}
 
@@ -145,16 +153,8 @@ func (h History) findMissingAggregates(
 		return nil, nil
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(earlier.Logs)) {
+	for _, name := range findMissingTypes(program, own, earlier, ranBefore) {
 		log := earlier.Logs[name]
-		// The readers of a boundary wait at an event of an unknown type, so only a member without events can be
-		// removed. The first start has verified that.
-		boundaryRemains := own.hasLog(log)
-		isRemoved := slices.Contains(program.Removed, name) && (!boundaryRemains || ranBefore)
-		if own.Logs[name] != "" || isRemoved {
-			continue
-		}
-
 		example, err := h.findEvent(ctx, log, name, func(string) bool { return true })
 		if err != nil {
 			return nil, fmt.Errorf("look for events of the aggregate type %s, which this program lacks: %w", name, err)
@@ -164,18 +164,38 @@ func (h History) findMissingAggregates(
 			continue
 		}
 
-		removal := fmt.Sprintf("add cqrsflow.Removed(%q)", name)
-		if boundaryRemains {
-			removal = fmt.Sprintf("migrate the boundary %s with `cqrsflow restore --without-aggregate %s`", log, name)
-		}
-
-		problems = append(problems, fmt.Sprintf("the aggregate type %[1]s has events, such as %[2]s. If it was "+
-			"renamed, its streams would start empty: keep the name and set decider.Plural, or migrate with `cqrsflow "+
-			"restore --rename-aggregate %[1]s=NEW`. If it was removed, %[3]s. %[4]s",
-			name, example, removal, resetHint(name, log)))
+		problems = append(problems, fmt.Sprintf("the aggregate type %s has events, such as %s. %s. %s",
+			name, example, adviseOnMissingType(own, name, log), resetHint(name, log)))
 	}
 
 	return problems, nil
+}
+
+// findMissingTypes returns the names of the earlier aggregate types that the program may lack only if they have no
+// events.
+func findMissingTypes(program Program, own, earlier *inventory, ranBefore bool) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(earlier.Logs)) {
+		// The readers of a boundary wait at an event of an unknown type, so only a member without events can be
+		// removed. The first start has verified that.
+		boundaryRemains := own.hasLog(earlier.Logs[name])
+		isRemoved := slices.Contains(program.Removed, name) && (!boundaryRemains || ranBefore)
+		if own.Logs[name] == "" && !isRemoved {
+			names = append(names, name)
+		}
+	}
+
+	return names
+}
+
+// adviseOnMissingType returns the remedies for a missing aggregate type whose events are in a log.
+func adviseOnMissingType(own *inventory, name, log string) string {
+	removal := fmt.Sprintf("add cqrsflow.Removed(%q)", name)
+	if own.hasLog(log) {
+		removal = fmt.Sprintf("migrate the boundary %s with `cqrsflow restore --without-aggregate %s`", log, name)
+	}
+
+	return fmt.Sprintf("If it was renamed, its streams would start empty: keep the name and set decider.Plural, or "+
+		"migrate with `cqrsflow restore --rename-aggregate %s=NEW`. If it was removed, %s", name, removal)
 }
 
 // findReplacedConsumers describes the earlier consumers that the program lacks, if it also has a new consumer of the

@@ -1,6 +1,7 @@
 package evolution
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -96,6 +97,22 @@ func TestMissingAggregateType(t *testing.T) {
 		reduced.Removed = []string{"account"}
 		s.requireRefused(reduced, "--without-aggregate account")
 	})
+}
+
+func TestAllProblemsAreReportedAtOnce(t *testing.T) {
+	s := newEmptySystem(t)
+	s.Writing = func(context.Context) (bool, error) { return true, nil }
+	s.start(programWith(t, "account", "card", "loan"))
+	s.appendEvent("Paid")
+
+	changed := programWith(t, "card", "loan")
+	for _, typ := range changed.Types {
+		typ.Retired = []string{"Paid"}
+	}
+
+	s.requireRefused(changed, "the aggregate card")
+	s.requireRefused(changed, "the aggregate loan")
+	s.requireRefused(changed, "the aggregate type account has events")
 }
 
 func TestReplacedConsumer(t *testing.T) {
