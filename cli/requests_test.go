@@ -195,11 +195,18 @@ func (s *testSystem) servePurchase() string {
 	require.NoError(t, err)
 	defer func() { _ = db.Close() }()
 
+	return s.servePurchaseOn(db.URL())
+}
+
+// servePurchaseOn is like servePurchase, with an existing database.
+func (s *testSystem) servePurchaseOn(postgresURL string) string {
+	t := s.t
+	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	log := newOutput()
 	roles := &server{running: &running{t: t, stdout: log, stderr: newOutput(), ended: make(chan int, 1)}}
 	env := s.env(log, "serve", "--roles", "command,react,project,api", "--http", "127.0.0.1:0",
-		"--postgres-url", db.URL(), "--log-format", "json", "--token", "the-token-of-the-operator")
+		"--postgres-url", postgresURL, "--log-format", "json", "--token", "the-token-of-the-operator")
 	go func() { roles.ended <- commandLine.Run(ctx, env) }()
 	defer func() {
 		cancel()
@@ -216,7 +223,7 @@ func (s *testSystem) servePurchase() string {
 	s.run(0, "publish", "order/o-1", "place", orderOfOneCD)
 	s.run(0, "publish", "order/o-1", "pay")
 	poll.Within(t, time.Minute, "the customer's row has the purchase", func() bool {
-		return recorded(t, db.URL()) == 1
+		return recorded(t, postgresURL) == 1
 	})
 	return log.String()
 }

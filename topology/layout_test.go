@@ -1,8 +1,10 @@
 package topology
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -10,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Check and Apply fail if an application's tenants or boundaries differ from the recorded layout.
+// Check, Verify and Apply fail if an application's tenants or boundaries differ from the recorded layout.
 func TestChangedLayoutIsRejected(t *testing.T) {
 	client := startCluster(t)
 	program := func(layouts map[string]Layout) *Topology {
@@ -44,6 +46,11 @@ func TestChangedLayoutIsRejected(t *testing.T) {
 	} {
 		top := program(layouts)
 		checkFails(t, top, event.ErrConfig, want, "migrate")
+		findings, err := top.Verify(testContext(t))
+		if err != nil || !strings.Contains(fmt.Sprint(findings), want) {
+			t.Errorf("Verify returns %v, %v; want a finding with %q", findings, err, want)
+		}
+
 		p, err := top.Plan(testContext(t))
 		if err == nil {
 			err = top.Apply(testContext(t), &p)

@@ -40,9 +40,9 @@ const SettingExistence = "existence"
 func (f Finding) String() string { return string(f.Level) + ": " + f.Message }
 
 // Verify checks everything that durability depends on, and returns no findings if everything is in order. It checks
-// that every topic exists, has the recorded ID and partition count, still contains the records that consumer groups
-// have read, has enough replicas in sync, and has the configured settings. If the brokers lack a required request, it
-// returns an error that wraps event.ErrConfig.
+// that every topic exists, has the recorded ID, partition count and Layout, still contains the records that consumer
+// groups have read, has enough replicas in sync, and has the configured settings. If the brokers lack a required
+// request, it returns an error that wraps event.ErrConfig.
 func (t *Topology) Verify(ctx context.Context) ([]Finding, error) {
 	seen, err := t.observe(ctx, includeSettings)
 	if err != nil {
@@ -88,6 +88,10 @@ func (t *Topology) findTruncations(ctx context.Context, seen *observed) ([]Findi
 func (c Config) verify(seen *observed, aggregates []string) []Finding {
 	var findings []Finding
 	add := func(f Finding) { findings = append(findings, f) }
+	if err := seen.checkLayouts(aggregates); err != nil {
+		add(Finding{Level: Problem, Setting: "layout", Message: err.Error()})
+	}
+
 	for _, aggregate := range aggregates {
 		topics := TopicsOf(c.Prefix, aggregate)
 		findings = append(findings, seen.lossFindings(aggregate, topics)...)

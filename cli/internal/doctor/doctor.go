@@ -192,7 +192,11 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 	}
 
 	checkFlushing(ctx, admin, c.settings.General.Prefix, c.program.Names(), diagnosis)
-	if err := checkTopics(ctx, topics, user, diagnosis); err != nil {
+
+	// Check the schemas even if topics are missing. Those of a new aggregate type are, until the release is deployed.
+	err = checkTopics(ctx, topics, user, diagnosis)
+	c.checkSchemas(ctx, diagnosis)
+	if err != nil {
 		return err
 	}
 
@@ -201,7 +205,7 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 	}
 
 	c.topicIDs, _ = topics.RecordedTopicIDs(ctx) // checkTopics has just read the same record successfully.
-	return c.checkSchemas(ctx, topics, diagnosis)
+	return checkSharedTopics(ctx, topics, diagnosis)
 }
 
 // kafkaPrincipal returns the name that the brokers probably use for the configured user.
@@ -264,8 +268,8 @@ func checkTopics(ctx context.Context, topics *topology.Topology, user string, di
 	return fmt.Errorf("%d topics do not exist; run `cqrsflow topology apply`", missing)
 }
 
-// checkSchemas runs the schema check that a process runs at its start.
-func (c *checker) checkSchemas(ctx context.Context, topics *topology.Topology, d *Diagnosis) error {
+// checkSharedTopics checks the topics that belong to no aggregate type.
+func checkSharedTopics(ctx context.Context, topics *topology.Topology, d *Diagnosis) error {
 	if err := topics.CheckSchemasTopic(ctx); err != nil {
 		return err
 	}
@@ -273,19 +277,21 @@ func (c *checker) checkSchemas(ctx context.Context, topics *topology.Topology, d
 	d.addProblem(topics.CheckKeysTopic(ctx))
 	d.addProblem(topics.CheckConsumersTopic(ctx))
 	d.addProblem(topics.CheckOperationsTopic(ctx))
+	return nil
+}
 
+// checkSchemas runs the schema check that a process runs at its start.
+func (c *checker) checkSchemas(ctx context.Context, d *Diagnosis) {
 	prog := c.program.Described(deployment.HasRole(c.settings, config.RoleCommand))
 	result, err := deployment.SchemaHistory(c.client, c.settings).Check(ctx, prog)
 	d.addProblem(err)
 	for _, warning := range result.Warnings {
 		d.addNote(warning.Summary + ": " + warning.Detail)
 	}
-
-	return nil
 }
 
-// checkPostgres checks the login, the permission to write to the schemas, the clock, and the optional direct
-// connection.
+// checkPostgres checks the login, the permission to write to the schemas, the clock, the versions of the read models,
+// and the optional direct connection.
 func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error {
 	if !c.usesServer("postgres.url") {
 		return nil
@@ -320,6 +326,8 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 		if problem != "" {
 			diagnosis.addProblem(errors.New(problem))
 		}
+
+		c.checkReadModels(ctx, diagnosis)
 	}
 
 	switch {
@@ -337,6 +345,26 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 	}
 
 	return nil
+}
+
+// checkReadModels compares the read models with their versions in the database, as a process does at its start.
+func (c *checker) checkReadModels(ctx context.Context, d *Diagnosis) {
+	if !deployment.HasRole(c.settings, config.RoleProject, config.RoleAPI) {
+		return
+	}
+
+	enabled := slices.DeleteFunc(c.program.Consumers(c.settings), func(consumer consumerserver.Definition) bool {
+		return consumer.Off
+	})
+	changes, err := c.store.CompareModels(ctx, consumerserver.ModelsOf(enabled)...)
+	d.addProblem(err)
+	for _, conflict := range changes.Conflicts {
+		d.addProblem(errors.New(conflict))
+	}
+
+	for _, reversal := range changes.Reversals {
+		d.addNote("ignore this in a rollback: " + reversal)
+	}
 }
 
 // checkDatabaseOwner verifies that the read models were built from the topics that checkKafka has found.
