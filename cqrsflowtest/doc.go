@@ -18,6 +18,7 @@
 //	}
 //
 // [Produce] and [AwaitRecords] play the services of other teams, and [Advance] moves the time forward.
+// [GoldenVersions] finds forgotten version numbers and incompatible schemas, without a server.
 //
 // All tests of a package share one system. The first test that needs the system starts it, which takes a few seconds.
 // The system is empty at first. Each test should use its own streams, and should not depend on the rows of other tests.
