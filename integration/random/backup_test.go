@@ -90,6 +90,7 @@ func (r *run) restoreIncrement(s step, chosen increment) {
 	r.journal.record(func(f *facts) { f.undone = append(f.undone, period{from: chosen.began}) })
 	for _, p := range r.processes {
 		p.stop(syscall.SIGKILL)
+		p.setRelease(r.deployed().newest)
 		defer p.resume()
 	}
 
@@ -99,7 +100,6 @@ func (r *run) restoreIncrement(s step, chosen increment) {
 		d.formerPrefixes = append(d.formerPrefixes, d.prefix)
 		d.prefix = newPrefix()
 		d.release = d.newest
-		d.oldest = d.newest
 	})
 
 	args := []string{"restore", r.backup.dir, "--key-file", r.backup.keyFile, "--increment", fmt.Sprint(chosen.number)}

@@ -20,16 +20,22 @@ import (
 // movable are the consumers that a seek can move.
 var movable = []string{bank.Reactor, bank.Subscriber, bank.Webhooks, bank.Contacts, bank.Inbound, bank.Outbound}
 
+var pausableReadModels = []string{"statements", "payouts", "personal_data"}
+
 // pauseConsumer pauses a consumer of any kind. If a fault prevents the end of the pause, the operator ends it later.
 func (r *run) pauseConsumer(s step) {
 	consumer := pausedBy(s)
+	if slices.Contains(pausableReadModels, consumer) {
+		r.journal.record(func(f *facts) { f.performed[pausedReadModel] = true })
+	}
+
 	r.change(r.processes[s.process], consumer, "pause")
 	r.pause(s.lasts)
 	r.change(r.processes[(s.process+1)%processCount], consumer, "resume")
 }
 
 func pausedBy(s step) string {
-	names := slices.Concat(movable, []string{"statements", "payouts", "personal_data", "payout.closesAt"})
+	names := slices.Concat(movable, pausableReadModels, []string{"payout.closesAt"})
 	return names[s.choice%len(names)]
 }
 

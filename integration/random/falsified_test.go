@@ -239,7 +239,7 @@ func TestTheCheckOfTheWebhooksCanFail(t *testing.T) {
 func TestTheLawOfRowsCanFail(t *testing.T) {
 	s := account("north", "a0")
 	payee := person{tenant: "north", id: "p0", credit: "r"}
-	named := bank.Entry{Account: "a0", Ref: "r", Amount: 5, Name: payee.name(), Release: 1}
+	named := bank.Entry{Account: "a0", Ref: "r", Amount: 5, Name: payee.name(), SchemaVersion: 1}
 	nameless := named
 	nameless.Name = ""
 	receipt := []erasure{{person: payee, completed: time.Now()}}
@@ -260,7 +260,7 @@ func TestTheLawOfRowsCanFail(t *testing.T) {
 			m := model{
 				facts:   facts{people: []person{payee}, erasures: test.erasures},
 				log:     eventLog{s: {&bankv1.Credited{Ref: "r", Amount: 5}}},
-				release: 1,
+				schemaVersion: 1,
 			}
 			assertVerdict(t, test.want, m.compareEntries("the statement", test.rows, m.entries(s)))
 		})

@@ -53,7 +53,7 @@ var operations = []action{
 // interruptions end or delay the work of a process, or undo what it has stored. Work can then be done twice.
 var interruptions = []action{
 	{name: "update", perform: (*run).update, weight: 3, longest: 10 * time.Second},
-	{name: "rollback", perform: (*run).rollBack, weight: 1, longest: 5 * time.Second},
+	rollbacks,
 	{name: "rotate-key", perform: (*run).rotateKey, weight: 1},
 	{name: "kill", perform: (*run).kill, weight: 2, longest: 10 * time.Second},
 	{name: "freeze", perform: (*run).freeze, weight: 2, longest: 15 * time.Second},
@@ -74,6 +74,9 @@ var defects = []action{
 	{name: "defect", perform: (*run).defect, weight: 4, longest: 10 * time.Second},
 	{name: "endpoint", perform: (*run).failEndpoint, weight: 4, longest: 10 * time.Second},
 }
+
+// rollbacks is also added early in a third of the plans, so that an upgrade and a rollback meet the faults of each focus.
+var rollbacks = action{name: "rollback", perform: (*run).rollBack, weight: 1, longest: 5 * time.Second}
 
 // tears is added to the plans after their scenes, so that it can coincide with any other step.
 var tears = action{name: "tear", perform: (*run).tearTransactions, weight: 1, longest: 3 * time.Second}
@@ -178,7 +181,16 @@ func plans(on platform) *rapid.Generator[plan] {
 		dispute := steps([]action{disputes}).Draw(t, "step with a dispute")
 		dispute.at = p[i].at
 		dispute.lasts = disputes.longest
-		return slices.Insert(p.withLongerTraffic(), i+1, dispute)
+		p = slices.Insert(p.withLongerTraffic(), i+1, dispute)
+
+		if uniform(3).Draw(t, "rollback") == 0 {
+			i := uniform(1+len(p)/4).Draw(t, "place of the rollback")
+			rollback := steps([]action{rollbacks}).Draw(t, "step with a rollback")
+			rollback.at = p[i].at
+			p = slices.Insert(p, i+1, rollback)
+		}
+
+		return p
 	})
 }
 

@@ -46,6 +46,8 @@ type facts struct {
 	replacements []period
 	// databaseLost is true from a loss of the database to the next restore.
 	databaseLost bool
+	// disturbanceEndedAt is when the last step has ended that is not traffic.
+	disturbanceEndedAt time.Time
 	// performed contains the names of the actions that have begun.
 	performed map[string]bool
 }

@@ -33,10 +33,8 @@ func (r *run) checkNames(f facts) error {
 		return err
 	}
 
-	for _, p := range r.processes {
-		for name, log := range p.logs() {
-			texts["the log of "+name] = log
-		}
+	for name, log := range r.logs() {
+		texts["the log of "+name] = log
 	}
 
 	var errs []error

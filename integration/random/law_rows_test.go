@@ -32,7 +32,7 @@ func checkOwnWrite(statement []byte, refs ...string) error {
 
 // checkRows compares the custom query, the lists and the history with the model.
 func (r *run) checkRows(f facts, log eventLog) error {
-	m := model{facts: f, log: log, release: r.deployed().release}
+	m := model{facts: f, log: log, schemaVersion: r.deployed().release.schemaVersion}
 	errs := []error{r.checkPayouts(m)}
 	for i, p := range r.processes {
 		for _, tenant := range bank.Tenants {
@@ -102,7 +102,7 @@ func (r *run) checkHistory(m model, p *process, s stream) error {
 		for _, item := range page.Items {
 			data := item.Data
 			entry := bank.Entry{
-				Account: s.id, Ref: data.Ref, Amount: data.Amount, Name: data.Person.Name, Release: m.release,
+				Account: s.id, Ref: data.Ref, Amount: data.Amount, Name: data.Person.Name, SchemaVersion: m.schemaVersion,
 			}
 			switch item.Type {
 			case "bank.v1.Credited":

@@ -36,6 +36,8 @@ const (
 	lawReceipts law = "receipts"
 	// One failing event holds up only its stream.
 	lawStreams law = "streams"
+	// An upgrade or a rollback ends without an operator, and readers never go back to older data.
+	lawDeployments law = "deployments"
 	// After the faults have ended, everything catches up, or names what an operator must do.
 	lawRecovery law = "recovery"
 )

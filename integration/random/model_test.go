@@ -17,7 +17,8 @@ import (
 type model struct {
 	facts   facts
 	log     eventLog
-	release int
+	// schemaVersion is that of the statements in the deployed release.
+	schemaVersion int
 }
 
 type accountRow struct{ Version, Balance, Rewards int32 }
@@ -82,10 +83,12 @@ func (m model) entries(s stream) (entries []bank.Entry) {
 	for _, event := range m.log[s] {
 		switch e := event.(type) {
 		case *bankv1.Credited:
-			entries = append(entries,
-				bank.Entry{Account: s.id, Ref: e.Ref, Amount: e.Amount, Name: m.nameIn(e.Ref), Release: m.release})
+			entries = append(entries, bank.Entry{
+Account: s.id, Ref: e.Ref, Amount: e.Amount, Name: m.nameIn(e.Ref), SchemaVersion: m.schemaVersion,
+})
 		case *bankv1.Debited:
-			entries = append(entries, bank.Entry{Account: s.id, Ref: e.Ref, Amount: -e.Amount, Release: m.release})
+			entries = append(entries,
+bank.Entry{Account: s.id, Ref: e.Ref, Amount: -e.Amount, SchemaVersion: m.schemaVersion})
 		}
 	}
 

@@ -28,8 +28,8 @@ type remedy struct {
 
 var remedies = []remedy{
 	{regexp.MustCompile("unknown type"), hasRolledBack, (*run).rollForward},
-	{regexp.MustCompile("projection rebuild (\\w+)` with this release"), hasRolledBack, (*run).rebuildAgain},
-	{regexp.MustCompile(`projection cancel (\w+)`), hasChangedReleases, (*run).cancelRebuild},
+	{asksForMigrate, mayNeedMigrate, (*run).migrateAgain},
+	{regexp.MustCompile(`projection cancel (\w+)`), mayHaveAbandonedVersions, (*run).cancelRebuild},
 	{regexp.MustCompile(`consumer seek \w+ --to committed`), mayHaveLostPositions, (*run).resumeInbound},
 	{regexp.MustCompile(`subscriber has handled; .*consumer seek (\w+)`), hasLostTheDatabase, (*run).resumeSubscriber},
 	{regexp.MustCompile(`^(\S+) is paused`), hasPaused, (*run).endPause},
@@ -38,7 +38,13 @@ var remedies = []remedy{
 
 func hasRolledBack(f facts) bool { return f.performedAny("rollback") }
 
-func hasChangedReleases(f facts) bool { return f.performedAny("update", "rollback") }
+var asksForMigrate = regexp.MustCompile("cqrsflow migrate")
+
+// mayNeedMigrate reports whether `migrate` may have skipped a read model, or whether the database may have lost what a
+// deployment has done. Nothing else excuses a read model that has the version of another release.
+func mayNeedMigrate(f facts) bool { return f.performedAny(pausedReadModel, "failover", "lose-database") }
+
+func mayHaveAbandonedVersions(f facts) bool { return f.performedAny(abandonedMigration) || mayNeedMigrate(f) }
 
 func hasPaused(f facts) bool {
 	return f.performedAny("pause", "seek", "restore") || mayHaveLostPositions(f)
@@ -136,9 +142,15 @@ func (r *run) dropForgeries(f facts, current status) {
 }
 
 // rollForward deploys the release that knows all recorded events.
-func (r *run) rollForward([]string) { r.deploy(2, 0, 0) }
+func (r *run) rollForward([]string) {
+	r.operating.Lock()
+	defer r.operating.Unlock()
+	if d := r.deployed(); d.release.build < d.newest.build {
+		r.redeploy(d.newest)
+	}
+}
 
-func (r *run) rebuildAgain(match []string) { r.requestRebuild(r.processes[0], match[1]) }
+func (r *run) migrateAgain([]string) { r.migrate(r.deployed().release) }
 
 func (r *run) cancelRebuild(match []string) {
 	r.change(r.processes[0], match[1], "cancel-rebuild")

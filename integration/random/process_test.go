@@ -35,6 +35,8 @@ type process struct {
 	settings           []string
 
 	mu sync.Mutex
+	// release is that of the next start.
+	release release
 	// stops is the number of steps that keep the process stopped. current is nil unless that number is zero.
 	stops   int
 	current *harness.Process
@@ -48,7 +50,7 @@ func newProcess(t *testing.T, s *system, name string) *process {
 	postgres, postgresURL := s.database.newLink(t)
 	dir := t.TempDir()
 	p := &process{
-		t: t, system: s, name: name, stops: 1,
+		t: t, system: s, name: name, release: firstRelease, stops: 1,
 		api: "http://" + harness.FreeAddr(t), ops: "http://" + opsAddr,
 		kafka: newKafkaLink(t), postgres: postgres,
 		dataDir: filepath.Join(dir, "data"), clockFile: filepath.Join(dir, "clock"),
@@ -100,13 +102,26 @@ func (p *process) start() {
 
 	name := fmt.Sprintf("%s.%d", p.name, len(p.all)+1)
 	d := p.system.deployed()
+	d.release = p.release
 	settings := append(p.system.settings(d), p.settings...)
 	p.current = harness.StartProgram(p.t, p.system.executable(d), name, settings,
 		"run", strings.TrimPrefix(p.api, "http://"))
 	p.all = append(p.all, p.current)
 }
 
-// restart replaces the process as a rolling update does.
+func (p *process) setRelease(to release) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.release = to
+}
+
+// crash kills the process, and starts it again at once.
+func (p *process) crash() {
+	p.stop(syscall.SIGKILL)
+	p.resume()
+}
+
+// restart stops the process gracefully, and starts it again.
 func (p *process) restart() {
 	p.stop(syscall.SIGTERM)
 	p.resume()

@@ -20,10 +20,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 )
 
-// build is an executable of the program. There are two releases, because one executable cannot have two versions of a
-// message.
+// release is a build with the versions that it declares. The versions are settings of the program, so that a new
+// release needs no compilation.
+type release struct {
+	build int
+	// deciderVersion and listVersion are those of the accounts and the payouts, and schemaVersion that of the statements.
+	deciderVersion, listVersion, schemaVersion int
+}
+
+var firstRelease = release{build: 1, deciderVersion: 1, listVersion: 1, schemaVersion: 1}
+
+// build is an executable of the program. There are two, because one executable cannot have two versions of a message.
 type build struct {
-	release int
+	number int
 	// hasMutants is true if mutantEnv can switch on a planted fault.
 	hasMutants bool
 }
@@ -36,7 +45,7 @@ var builds struct {
 }
 
 func (b build) path() string {
-	return filepath.Join(builds.dir, fmt.Sprintf("release%d-mutants-%t", b.release, b.hasMutants))
+	return filepath.Join(builds.dir, fmt.Sprintf("build%d-mutants-%t", b.number, b.hasMutants))
 }
 
 // buildReleases builds the executables that a plan needs, unless they exist.
@@ -49,9 +58,9 @@ func buildReleases(p plan, hasMutants bool) (err error) {
 		}
 	}
 
-	needed := []build{{release: 1, hasMutants: hasMutants}}
-	if p.has("update") || p.has("rollback") {
-		needed = append(needed, build{release: 2, hasMutants: hasMutants})
+	needed := []build{{number: 1, hasMutants: hasMutants}}
+	if slices.ContainsFunc(p, needsSecondBuild) {
+		needed = append(needed, build{number: 2, hasMutants: hasMutants})
 	}
 
 	for _, b := range needed {
@@ -92,7 +101,7 @@ func (b build) compile() error {
 		}
 	}
 
-	if b.release == 2 {
+	if b.number == 2 {
 		code, err := generateSecondSchema()
 		if err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,6 +44,8 @@ type run struct {
 	aiming sync.Mutex
 	// erasing has an element for each request to erase that is in progress.
 	erasing chan struct{}
+	// customerSteps counts the steps that startCustomers has added to the plan.
+	customerSteps atomic.Int32
 	// forgeriesLeftAt is when the operator first found nothing but forged dead letters, or zero.
 	forgeriesLeftAt time.Time
 }
@@ -128,6 +131,7 @@ func (r *run) perform(a action, s step) {
 	if a.disturbs() {
 		r.logf("begin %v", s)
 		defer r.logf("end   %v", s)
+		defer r.journal.record(func(f *facts) { f.disturbanceEndedAt = time.Now() })
 	}
 
 	a.perform(r, s)
@@ -164,7 +168,7 @@ func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 // supervise restarts the processes that end by themselves. Only a start may fail like that.
 func (r *run) supervise() {
 	for r.pause(time.Second) {
-		for _, p := range r.processes {
+		for _, p := range r.allProcesses() {
 			ended := p.restartIfEnded()
 			switch {
 			case ended == nil:
@@ -206,10 +210,8 @@ func (r *run) report(p plan) {
 
 	planFile := filepath.Join(dir, "plan.txt")
 	require.NoError(r.t, os.WriteFile(planFile, []byte(p.String()), 0o600))
-	for _, process := range r.processes {
-		for name, log := range process.logs() {
-			require.NoError(r.t, os.WriteFile(filepath.Join(dir, name+".log"), []byte(log), 0o600))
-		}
+	for name, log := range r.logs() {
+		require.NoError(r.t, os.WriteFile(filepath.Join(dir, name+".log"), []byte(log), 0o600))
 	}
 
 	r.t.Logf("the steps:\n%v\nThe logs are in %s. To repeat the steps, run TestPlan with %s=%s",

@@ -97,7 +97,7 @@ func isExpectedRefusal(f facts, verb string, resp harness.Response) bool {
 		return verb == "relink"
 	case "not_found", "unknown_command":
 		return verb == "reward"
-	case "malformed_request": // the second release has no nicknames
+	case "malformed_request": // the second build has no nicknames
 		return verb == "order" && f.performedAny("update", "rollback")
 	case "internal":
 		return verb == "transfer" && f.performedAny("defect")

@@ -7,6 +7,8 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -45,11 +47,8 @@ type deployment struct {
 	// prefix changes with each restore. formerPrefixes are those of the lost systems, whose topics still exist.
 	prefix         string
 	formerPrefixes []string
-	release        int
-	// oldest and newest are the releases that have run under this prefix.
-	oldest, newest int
-	// listUpdates counts the releases that have only raised the version of the lists.
-	listUpdates int
+	// release is the one that runs, or that is being rolled out. newest has the highest versions so far.
+	release, newest release
 	// wrappingKeys has the current key first.
 	wrappingKeys []string
 }
@@ -68,6 +67,8 @@ type system struct {
 	variant
 	database  *database
 	processes []*process
+	// surge runs only during a rolling update, like the additional pod of a Deployment. It gets no requests of callers.
+	surge *process
 	// kafka and databaseURL serve the operator and the laws. No fault cuts them off.
 	kafka       *kgo.Client
 	databaseURL string
@@ -82,6 +83,8 @@ type system struct {
 
 	mu         sync.Mutex
 	deployment deployment
+	// migrations has every execution of `migrate`.
+	migrations []*harness.Process
 }
 
 // newSystem returns a system whose processes are stopped.
@@ -93,7 +96,9 @@ func newSystem(t *testing.T, on servers, v variant) *system {
 		inboundTopic: "deposits-" + prefix, outboundTopic: "credits-" + prefix,
 		interestFrom: time.Now().Truncate(time.Minute),
 		defectsDir:   t.TempDir(), principalKey: newKey("a"), serviceKeys: map[string]string{},
-		deployment: deployment{prefix: prefix, release: 1, oldest: 1, newest: 1, wrappingKeys: []string{newKey("k0")}},
+		deployment: deployment{
+prefix: prefix, release: firstRelease, newest: firstRelease, wrappingKeys: []string{newKey("k0")},
+},
 	}
 	for _, tenant := range bank.Tenants {
 		s.serviceKeys[tenant] = newKey("billing-" + tenant)
@@ -104,6 +109,7 @@ func newSystem(t *testing.T, on servers, v variant) *system {
 		s.processes = append(s.processes, newProcess(t, s, fmt.Sprint("process", i)))
 	}
 
+	s.surge = newProcess(t, s, "surge")
 	for _, topic := range []string{s.inboundTopic, s.outboundTopic} {
 		_, err := kadm.NewClient(s.kafka).CreateTopic(t.Context(), partitions, int16(len(on.brokers)), nil, topic)
 		require.NoError(t, err)
@@ -127,7 +133,7 @@ func (s *system) deployed() deployment {
 	return s.deployment
 }
 
-// configure changes the deployment. Each process gets it at its next start.
+// configure changes the deployment. Each process gets it at its next start, but keeps its own release.
 func (s *system) configure(change func(*deployment)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +155,9 @@ func (s *system) settings(d deployment) []string {
 	return []string{
 		mutantEnv + "=" + s.mutant,
 		fmt.Sprint(bank.KeyedEnv, "=", s.isKeyed),
-		fmt.Sprint(bank.ListVersionEnv, "=", 1+d.listUpdates),
+		fmt.Sprint(bank.DeciderVersionEnv, "=", d.release.deciderVersion),
+		fmt.Sprint(bank.ListVersionEnv, "=", d.release.listVersion),
+		fmt.Sprint(bank.SchemaVersionEnv, "=", d.release.schemaVersion),
 		bank.WindowEnv + "=" + window,
 		bank.InterestFromEnv + "=" + s.interestFrom.Format(time.RFC3339),
 		bank.InboundTopicEnv + "=" + s.inboundTopic,
@@ -192,7 +200,25 @@ func (s *system) commandSettings(d deployment) []string {
 }
 
 func (s *system) executable(d deployment) string {
-	return build{release: d.release, hasMutants: s.mutant != ""}.path()
+	return build{number: d.release.build, hasMutants: s.mutant != ""}.path()
+}
+
+func (s *system) allProcesses() []*process { return append(slices.Clone(s.processes), s.surge) }
+
+// logs returns the log of each execution of a process or of `migrate`, by its name.
+func (s *system) logs() map[string]string {
+	logs := map[string]string{}
+	for _, p := range s.allProcesses() {
+		maps.Copy(logs, p.logs())
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, execution := range s.migrations {
+		logs[execution.Name] = execution.Stdout.String() + execution.Stderr.String()
+	}
+
+	return logs
 }
 
 // target returns the addresses for reading topics and tables.

@@ -77,7 +77,7 @@ func (r *run) readOwnWrite(s step, position string, sent time.Time) {
 	}
 }
 
-// reward is an unknown command in the first release.
+// reward is an unknown command in the first build.
 func (r *run) reward(s step) {
 	to := account(s.tenantName(), s.accountName(0))
 	command := &bankv1.Reward{Ref: s.ref()}
@@ -110,6 +110,27 @@ func (r *run) startLoad(s step) (stop func()) {
 	return func() { isStopped.Store(true) }
 }
 
+// startCustomers keeps one tenant's read models changing, and reads them, until stop is called. A deployment can outlast
+// the plan's traffic, and only new names, erasures and deletions distinguish a retired version from the active one.
+func (r *run) startCustomers(s step) (stop func()) {
+	// The number of actions is odd, so that the refs of only some payouts select them for deletion.
+	actions := []func(step){r.order, r.deposit, r.erase, r.transfer, r.erase}
+	stopActing := r.repeat(500*time.Millisecond, func() {
+		n := int(r.customerSteps.Add(1))
+		next := step{
+			at:     time.Hour + time.Duration(n)*time.Millisecond, // no step of a plan has that ref
+			tenant: s.tenant, account: n % len(accounts), process: n % processCount,
+			choice: 1 + 2*(n%13), // with an odd choice, a payout closes within seconds
+		}
+		r.callers.Go(func() { actions[n%len(actions)](next) })
+	})
+	stopReading := r.watchReads(s.tenantName())
+	return func() {
+		stopActing()
+		stopReading()
+	}
+}
+
 // distantClosing is the lifetime of the payouts that stay open. Only a wrong clock reaches it.
 const distantClosing = 45 * time.Minute
 
@@ -126,7 +147,7 @@ func (r *run) order(s step) {
 		Payer:    r.plant(s, person{credit: s.ref() + "/refund", payer: true}),
 		ClosesAt: timestamppb.New(time.Now().Add(lifetime)),
 	}
-	if r.deployed().release == 1 {
+	if r.deployed().release.build == 1 {
 		command.Payer.Nickname = command.Payer.Name + "y" // a search for the name finds it
 	}
 

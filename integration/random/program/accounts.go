@@ -14,7 +14,7 @@ var accountSteps = decider.New[*bankv1.Account]("account", accountOptions()...)
 
 func accountOptions() []decider.Option {
 	options := []decider.Option{
-		decider.Version(uint32(release())),
+		decider.Version(uint32(version(bank.DeciderVersionEnv))),
 		boundary(),
 		decider.Records[*bankv1.Debited](),
 		decider.Handle(credit, decider.Internal),
@@ -22,7 +22,7 @@ func accountOptions() []decider.Option {
 		decider.Apply(func(s *bankv1.Account, e *bankv1.Debited) { s.Balance -= e.Amount }),
 		decider.Apply(func(s *bankv1.Account, e *bankv1.Credited) { s.Balance += e.Amount }),
 	}
-	if release() == 1 {
+	if !isSecondBuild() {
 		return options
 	}
 

@@ -29,37 +29,29 @@ import (
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 )
 
-// release returns 1 or 2. The second release is built from a schema in which people have no nickname. It adds rewards:
-// a command, an event type, and the subscriber's handler for that type. It also has new versions of both aggregates and
-// of the statements, and its subscriber has RetryFor.
-func release() int {
-	if new(bankv1.Person).ProtoReflect().Descriptor().ReservedNames().Has("nickname") {
-		return 2
-	}
-
-	return 1
+// isSecondBuild reports whether the program is built from a schema in which people have no nickname. That build adds
+// rewards: a command, an event type, and the subscriber's handler for that type. Its subscriber also has RetryFor.
+func isSecondBuild() bool {
+	return new(bankv1.Person).ProtoReflect().Descriptor().ReservedNames().Has("nickname")
 }
 
-// listVersion does not change the first release, because a rollback must return to a release that has run.
-func listVersion() cqrsflow.AggregateOption {
-	if release() == 1 {
-		return cqrsflow.ListVersion(1)
-	}
-
-	version, err := strconv.Atoi(os.Getenv(bank.ListVersionEnv))
+// version returns the version number in an environment variable.
+func version(name string) int {
+	number, err := strconv.Atoi(os.Getenv(name))
 	if err != nil {
-		log.Fatal(err)
+		log.Fatal(name, ": ", err)
 	}
 
-	return cqrsflow.ListVersion(version)
+	return number
 }
 
 func main() {
+	listVersion := cqrsflow.ListVersion(version(bank.ListVersionEnv))
 	parts := []cqrsflow.Part{
 		cqrsflow.Tenants(),
 		personaldata.Part(),
-		cqrsflow.Aggregate(accounts, cqrsflow.List("balance"), listVersion()),
-		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), listVersion(),
+		cqrsflow.Aggregate(accounts, cqrsflow.List("balance"), listVersion),
+		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), listVersion,
 			cqrsflow.Deadline("closes_at", &bankv1.Close{})),
 		cqrsflow.Aggregate(cards), cqrsflow.Policies(policies),
 		projection.Part(statements()), cqrsflow.Query(statement),

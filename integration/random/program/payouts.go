@@ -9,7 +9,7 @@ import (
 
 // payouts are outside the boundary. A deadline closes them.
 var payouts = decider.New[*bankv1.Payout]("payout",
-	decider.Version(uint32(release())),
+	decider.Version(uint32(version(bank.DeciderVersionEnv))),
 	decider.Deletable(),
 	decider.Handle(order),
 	decider.Handle(relink),

@@ -19,13 +19,14 @@ var migrations embed.FS
 
 // statements has a row for each debit and each credit.
 func statements() projection.Spec {
+	schemaVersion := version(bank.SchemaVersionEnv)
 	insert := func(q *pgx.Batch, e *event.Recorded, ref string, amount int32, person *bankv1.Person) {
-		q.Queue(`INSERT INTO statements (account, version, ref, amount, person, name, release)
+		q.Queue(`INSERT INTO statements (account, version, ref, amount, person, name, schema_version)
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`,
-			e.Stream, e.Version, ref, amount, person.GetId(), person.GetName(), release())
+			e.Stream, e.Version, ref, amount, person.GetId(), person.GetName(), schemaVersion)
 	}
 	return projection.Spec{
-		Name: "statements", SchemaVersion: release(), Migrations: migrations,
+		Name: "statements", SchemaVersion: schemaVersion, Migrations: migrations,
 		On: []projection.Handler{
 			projection.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Debited) {
 				insert(q, e, body.Ref, -body.Amount, nil)
@@ -46,7 +47,8 @@ var statement = query.Spec[[]bank.Entry]{
 	Path: "/v1/statement", Model: "statements", Summary: "List the debits and credits of all accounts.",
 	Handle: func(ctx context.Context, r *query.Request) ([]bank.Entry, error) {
 		// If Query fails, pgx returns the error when the rows are collected.
-		rows, _ := r.Tx.Query(ctx, `SELECT account, ref, amount, name, release FROM statements ORDER BY account, version`)
+		rows, _ := r.Tx.Query(ctx,
+`SELECT account, ref, amount, name, schema_version FROM statements ORDER BY account, version`)
 		return pgx.CollectRows(rows, pgx.RowToStructByPos[bank.Entry])
 	},
 }

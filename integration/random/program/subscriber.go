@@ -28,7 +28,7 @@ func bonuses() cqrsflow.Part {
 			return chargeFee(ctx, body)
 		}),
 	}}
-	if release() == 2 {
+	if isSecondBuild() {
 		spec.RetryFor = time.Hour
 		spec.On = append(spec.On,
 			logged(bank.Subscriber, func(ctx context.Context, e *event.Recorded, body *bankv1.Rewarded) error {

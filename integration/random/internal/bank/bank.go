@@ -35,8 +35,11 @@ const (
 	DefectsEnv = "BANK_DEFECTS"
 	// ClockEnv names a file. While the file exists, the clock is wrong by the duration in it, such as "-1h".
 	ClockEnv = "BANK_CLOCK"
-	// ListVersionEnv is the version of the lists in the second release.
+	// DeciderVersionEnv and ListVersionEnv are the versions of the accounts and the payouts, and of their lists.
+	DeciderVersionEnv = "BANK_DECIDER_VERSION"
 	ListVersionEnv = "BANK_LIST_VERSION"
+	// SchemaVersionEnv is the schema version of the statements.
+	SchemaVersionEnv = "BANK_SCHEMA_VERSION"
 	// KeyedEnv is "true" if the boundary of the accounts and cards has a partition key.
 	KeyedEnv = "BANK_KEYED"
 	// WindowEnv is the age limit of the deduplication window, such as "4s". It is empty for the default.
@@ -106,8 +109,8 @@ type Entry struct {
 	Ref     string `json:"ref"`
 	Amount  int32  `json:"amount"`
 	Name    string `json:"name"`
-	// Release is the release that has written the entry.
-	Release int `json:"release"`
+	// SchemaVersion is that of the release that has written the entry.
+	SchemaVersion int `json:"schemaVersion"`
 }
 
 // IsDeletedWhenClosed selects the payouts that are deleted when they close: those whose ref ends with an even digit.
