@@ -19,8 +19,9 @@ import (
 
 // Facts that are recorded like actions.
 const (
-	abandonedMigration = "abandon-migration"
-	pausedReadModel    = "pause-read-model"
+	abandonedMigration  = "abandon-migration"
+	pausedReadModel     = "pause-read-model"
+	rebuildByOldRelease = "rebuild-by-old-release"
 )
 
 // rollout says how a deployment proceeds, and what goes wrong in it.
@@ -118,6 +119,10 @@ func (r *run) deploy(kind string, to release, how rollout) bool {
 	from := r.deployed().release
 	logResult := func(result string) { r.logf("the %s from %+v to %+v %s", kind, from, to, result) }
 	isPrepared := r.prepare(to, how)
+	if how.isAbandoned || !isPrepared {
+		r.journal.record(func(f *facts) { f.performed[abandonedMigration] = true })
+	}
+
 	switch {
 	case how.isAbandoned:
 		logResult("is abandoned")
@@ -142,15 +147,11 @@ func (r *run) redeploy(to release) {
 }
 
 // prepare runs `migrate` while no process of its release is running, and reports whether that has succeeded.
-func (r *run) prepare(to release, how rollout) (isPrepared bool) {
+func (r *run) prepare(to release, how rollout) bool {
 	before := r.readActiveVersions()
 	defer func() {
 		r.abort(checkNoSwitch(r.journal.read(), "`migrate` has switched readers", before, r.readActiveVersions()))
 	}()
-
-	if how.isAbandoned {
-		r.journal.record(func(f *facts) { f.performed[abandonedMigration] = true })
-	}
 
 	if how.killsMigrate {
 		r.interruptMigrate(to, how.killDelay)

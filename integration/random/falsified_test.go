@@ -258,8 +258,8 @@ func TestTheLawOfRowsCanFail(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := model{
-				facts:   facts{people: []person{payee}, erasures: test.erasures},
-				log:     eventLog{s: {&bankv1.Credited{Ref: "r", Amount: 5}}},
+				facts:         facts{people: []person{payee}, erasures: test.erasures},
+				log:           eventLog{s: {&bankv1.Credited{Ref: "r", Amount: 5}}},
 				schemaVersion: 1,
 			}
 			assertVerdict(t, test.want, m.compareEntries("the statement", test.rows, m.entries(s)))

@@ -75,7 +75,7 @@ var defects = []action{
 	{name: "endpoint", perform: (*run).failEndpoint, weight: 4, longest: 10 * time.Second},
 }
 
-// rollbacks is also added early in a third of the plans, so that an upgrade and a rollback meet the faults of each focus.
+// rollbacks is also added early in a third of the plans, so that deployments meet the faults of each focus.
 var rollbacks = action{name: "rollback", perform: (*run).rollBack, weight: 1, longest: 5 * time.Second}
 
 // tears is added to the plans after their scenes, so that it can coincide with any other step.

@@ -29,7 +29,7 @@ type migration struct {
 func (m migration) check(f facts) error {
 	isRefusal := m.code == 1 && m.isUnreadable && strings.Contains(m.output, "bank.v1.Rewarded")
 	switch {
-	case m.code == 0 && m.wasUnreadable && !mayNeedMigrate(f):
+	case m.code == 0 && m.wasUnreadable:
 		return lawDeployments.violated("`migrate` has succeeded, although its release cannot read the log")
 	case m.code == 0, isRefusal, mayHaveLostRestoredKeys(f):
 		return nil
@@ -68,7 +68,8 @@ func (r *run) readVersions(state string) schemaVersions {
 
 // checkNoSwitch requires that the read models have kept their schema versions. fault says what a change would mean.
 func checkNoSwitch(f facts, fault string, before, after schemaVersions) error {
-	if before == nil || after == nil || mayNeedMigrate(f) || maps.Equal(before, after) {
+	isExcused := mayNeedMigrate(f) || f.performedAny(pausedReadModel) // it switches whenever it is resumed
+	if before == nil || after == nil || isExcused || maps.Equal(before, after) {
 		return nil
 	}
 

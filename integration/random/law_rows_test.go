@@ -102,7 +102,8 @@ func (r *run) checkHistory(m model, p *process, s stream) error {
 		for _, item := range page.Items {
 			data := item.Data
 			entry := bank.Entry{
-				Account: s.id, Ref: data.Ref, Amount: data.Amount, Name: data.Person.Name, SchemaVersion: m.schemaVersion,
+				Account: s.id, Ref: data.Ref, Amount: data.Amount, Name: data.Person.Name,
+				SchemaVersion: m.schemaVersion,
 			}
 			switch item.Type {
 			case "bank.v1.Credited":

@@ -15,8 +15,8 @@ import (
 
 // model computes the content of the read models from the log, and their names from the journal.
 type model struct {
-	facts   facts
-	log     eventLog
+	facts facts
+	log   eventLog
 	// schemaVersion is that of the statements in the deployed release.
 	schemaVersion int
 }
@@ -84,11 +84,11 @@ func (m model) entries(s stream) (entries []bank.Entry) {
 		switch e := event.(type) {
 		case *bankv1.Credited:
 			entries = append(entries, bank.Entry{
-Account: s.id, Ref: e.Ref, Amount: e.Amount, Name: m.nameIn(e.Ref), SchemaVersion: m.schemaVersion,
-})
+				Account: s.id, Ref: e.Ref, Amount: e.Amount, Name: m.nameIn(e.Ref), SchemaVersion: m.schemaVersion,
+			})
 		case *bankv1.Debited:
 			entries = append(entries,
-bank.Entry{Account: s.id, Ref: e.Ref, Amount: -e.Amount, SchemaVersion: m.schemaVersion})
+				bank.Entry{Account: s.id, Ref: e.Ref, Amount: -e.Amount, SchemaVersion: m.schemaVersion})
 		}
 	}
 

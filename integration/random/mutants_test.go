@@ -201,6 +201,41 @@ var mutants = []mutant{
 			return slices.ContainsFunc(p, func(s step) bool { return s.action == disputes.name && s.choice < 10 })
 		},
 	},
+	{
+		name: "an old process requests its retired version again",
+		laws: []law{lawDeployments},
+		edits: []edit{{
+			file: "consumers/internal/rebuild/version.go",
+			old:  "return v.SchemaVersion == schemaVersion ||",
+			new:  "return (v.SchemaVersion == schemaVersion && (isUpdated || !MUTANT)) ||",
+		}},
+		needs: rollsBackUndisturbed,
+	},
+	{
+		name: "readers are switched to a version that is behind",
+		laws: []law{lawDeployments},
+		edits: []edit{{
+			file: "consumers/internal/rebuild/driver.go",
+			old:  "&& running.isIndexed.Load()",
+			new:  "&& (running.isIndexed.Load() || MUTANT)",
+		}, {
+			file: "consumers/internal/rebuild/progress.go",
+			old:  "if reached+maxLag < target {",
+			new:  "if reached+maxLag < target && !MUTANT {",
+		}},
+		needs: rollsBackUndisturbed,
+	},
+}
+
+// rollsBackUndisturbed selects the plans with a rollback that can work, and without a step that excuses a late switch.
+func rollsBackUndisturbed(p plan) bool {
+	canWork := func(s step) bool {
+		return s.action == rollbacks.name && !needsSecondBuild(s) && !rolloutOf(s).isAbandoned
+	}
+	isExcuse := func(s step) bool {
+		return slices.Contains([]string{"failover", "lose-database", "pause", "rebuild"}, s.action)
+	}
+	return slices.ContainsFunc(p, canWork) && !slices.ContainsFunc(p, isExcuse)
 }
 
 // losesDispute selects the plans whose first outage is a failover to a standby that lacks the whole dispute.

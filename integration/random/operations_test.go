@@ -27,7 +27,17 @@ func (r *run) rotateKey(s step) {
 
 func (r *run) rebuild(s step) {
 	names := []string{"statements", "accounts", "payouts", "history", "personal_data"}
-	r.requestRebuild(r.processes[s.process], names[s.choice%len(names)])
+	p := r.processes[s.process]
+	noteRelease := func() {
+		if p.currentRelease() != r.deployed().release {
+			r.journal.record(func(f *facts) { f.performed[rebuildByOldRelease] = true })
+		}
+	}
+
+	// A deployment can begin or end during the request.
+	noteRelease()
+	r.change(p, names[s.choice%len(names)], "rebuild")
+	noteRelease()
 }
 
 // logFailure logs the failure of an operation. An overlapping fault can make any operation fail.

@@ -40,11 +40,15 @@ func hasRolledBack(f facts) bool { return f.performedAny("rollback") }
 
 var asksForMigrate = regexp.MustCompile("cqrsflow migrate")
 
-// mayNeedMigrate reports whether `migrate` may have skipped a read model, or whether the database may have lost what a
-// deployment has done. Nothing else excuses a read model that has the version of another release.
-func mayNeedMigrate(f facts) bool { return f.performedAny(pausedReadModel, "failover", "lose-database") }
+// mayNeedMigrate reports whether the database may have lost what a deployment has done, or whether an operator has
+// requested a version of the release that was being replaced. Nothing else may undo a deployment.
+func mayNeedMigrate(f facts) bool {
+	return f.performedAny("failover", "lose-database", rebuildByOldRelease)
+}
 
-func mayHaveAbandonedVersions(f facts) bool { return f.performedAny(abandonedMigration) || mayNeedMigrate(f) }
+func mayHaveAbandonedVersions(f facts) bool {
+	return f.performedAny(abandonedMigration) || mayNeedMigrate(f)
+}
 
 func hasPaused(f facts) bool {
 	return f.performedAny("pause", "seek", "restore") || mayHaveLostPositions(f)
@@ -175,10 +179,6 @@ func (r *run) endPause(match []string) {
 func (r *run) importKeys([]string) {
 	err := r.command(r.newestRelease(), "personal-data", "import-keys", r.restored.keyFile, "--other-system")
 	r.logFailure("personal-data import-keys", err)
-}
-
-func (r *run) requestRebuild(p *process, projection string) {
-	r.change(p, projection, "rebuild")
 }
 
 // pipeline returns the URL of a path of the API for operators, on the operations port of the process.

@@ -109,6 +109,12 @@ func (p *process) start() {
 	p.all = append(p.all, p.current)
 }
 
+func (p *process) currentRelease() release {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.release
+}
+
 func (p *process) setRelease(to release) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -24,7 +24,7 @@ import (
 // release needs no compilation.
 type release struct {
 	build int
-	// deciderVersion and listVersion are those of the accounts and the payouts, and schemaVersion that of the statements.
+	// deciderVersion and listVersion belong to the accounts and the payouts, and schemaVersion to the statements.
 	deciderVersion, listVersion, schemaVersion int
 }
 

@@ -97,8 +97,8 @@ func newSystem(t *testing.T, on servers, v variant) *system {
 		interestFrom: time.Now().Truncate(time.Minute),
 		defectsDir:   t.TempDir(), principalKey: newKey("a"), serviceKeys: map[string]string{},
 		deployment: deployment{
-prefix: prefix, release: firstRelease, newest: firstRelease, wrappingKeys: []string{newKey("k0")},
-},
+			prefix: prefix, release: firstRelease, newest: firstRelease, wrappingKeys: []string{newKey("k0")},
+		},
 	}
 	for _, tenant := range bank.Tenants {
 		s.serviceKeys[tenant] = newKey("billing-" + tenant)

@@ -110,8 +110,8 @@ func (r *run) startLoad(s step) (stop func()) {
 	return func() { isStopped.Store(true) }
 }
 
-// startCustomers keeps one tenant's read models changing, and reads them, until stop is called. A deployment can outlast
-// the plan's traffic, and only new names, erasures and deletions distinguish a retired version from the active one.
+// startCustomers keeps one tenant's read models changing, and reads them, until stop is called. A deployment can
+// outlast the plan's traffic, and without new events a retired version would equal the active one.
 func (r *run) startCustomers(s step) (stop func()) {
 	// The number of actions is odd, so that the refs of only some payouts select them for deletion.
 	actions := []func(step){r.order, r.deposit, r.erase, r.transfer, r.erase}

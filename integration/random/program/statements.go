@@ -48,7 +48,7 @@ var statement = query.Spec[[]bank.Entry]{
 	Handle: func(ctx context.Context, r *query.Request) ([]bank.Entry, error) {
 		// If Query fails, pgx returns the error when the rows are collected.
 		rows, _ := r.Tx.Query(ctx,
-`SELECT account, ref, amount, name, schema_version FROM statements ORDER BY account, version`)
+			`SELECT account, ref, amount, name, schema_version FROM statements ORDER BY account, version`)
 		return pgx.CollectRows(rows, pgx.RowToStructByPos[bank.Entry])
 	},
 }

@@ -37,7 +37,7 @@ const (
 	ClockEnv = "BANK_CLOCK"
 	// DeciderVersionEnv and ListVersionEnv are the versions of the accounts and the payouts, and of their lists.
 	DeciderVersionEnv = "BANK_DECIDER_VERSION"
-	ListVersionEnv = "BANK_LIST_VERSION"
+	ListVersionEnv    = "BANK_LIST_VERSION"
 	// SchemaVersionEnv is the schema version of the statements.
 	SchemaVersionEnv = "BANK_SCHEMA_VERSION"
 	// KeyedEnv is "true" if the boundary of the accounts and cards has a partition key.
