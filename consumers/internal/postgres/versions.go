@@ -94,8 +94,12 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 			return nil
 		}
 
+		active, _ := rebuild.Of(versions, operator.VersionActive)
 		for _, old := range versions {
-			if old.State != operator.VersionActive {
+			// Without its retired version, a release that is being rolled back would take over again.
+			isRolledBack := old.State == operator.VersionRetired &&
+				old.SchemaVersion > max(active.SchemaVersion, v.model.SchemaVersion())
+			if old.State != operator.VersionActive && !isRolledBack {
 				if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 					return err
 				}

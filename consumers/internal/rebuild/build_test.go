@@ -121,6 +121,28 @@ func TestUpgradeAndRollback(t *testing.T) {
 	assert.Equal(t, "1 retired, 2 active", f.orderVersions())
 }
 
+// Operators often rebuild right after a rollback, while a process of the faulty release is still running.
+func TestRebuildDoesNotUndoARollback(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	first, second, _ := releases(t)
+	f.sell(5)
+	old := f.startProcessWith(first)
+	old.awaitReady(t)
+	require.NoError(t, f.migrate(second))
+	upgraded := f.startProcessWith(second)
+	upgraded.awaitReady(t)
+	require.NoError(t, f.migrate(first))
+	upgraded.awaitReplaced(t)
+
+	awaitRebuild := f.rebuild("orders")
+	require.NoError(t, postgres.Migrate(t.Context(), postgres.Config{URL: f.url}, second.Model))
+	require.Contains(t, f.orderVersions(), "2 retired")
+
+	awaitRebuild()
+	assert.Equal(t, "1 retired, 2 retired, 3 active", f.orderVersions())
+}
+
 func TestUpgradeDropsTheVersionsOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -80,8 +80,8 @@ type Store interface {
 	Restore(ctx context.Context) error
 	// Versions returns the versions, oldest first. The error wraps ErrGone if there is no record of them.
 	Versions(ctx context.Context) ([]Version, error)
-	// Begin requests a new version with this code's schema version, and drops the retired versions. If a version is
-	// already being built, Begin returns that version and false.
+	// Begin requests a new version with this code's schema version, and drops the retired versions, except those
+	// of later releases (see NeedsRequest). If a version is already being built, Begin returns that version and false.
 	Begin(ctx context.Context) (v Version, began bool, err error)
 	// Claim decides that this code's release is deployed next, whether it is later or earlier than that of the active
 	// version. It ends the build of another release. Unless the active version has this code's schema version, it
