@@ -125,8 +125,8 @@ type External interface {
 	Store
 	// Maintain compares that server with the record, and corrects either. The driver calls it before each poll.
 	Maintain(ctx context.Context) error
-	// LimitEnds lowers the log's ends to the offsets that a version can reach at present. It need not get further before
-	// it becomes active, because what holds it up may be a process that is replaced only after the switch.
+	// LimitEnds lowers the log's ends to the offsets that a version can reach at present. It need not get further
+	// before it becomes active, because what holds it up may be a process that is replaced only after the switch.
 	LimitEnds(ctx context.Context, version int, ends []runner.End) ([]runner.End, error)
 }
 
