@@ -559,11 +559,11 @@ func settings(t *testing.T, objects []object, name string) (out map[string]any) 
 	return out
 }
 
-// An old pod that has stopped at a new event keeps its partitions. With a surge of 1, these would wait until all other
-// pods have been replaced in turn.
-func TestAllPodsOfConsumersAreReplacedAtOnce(t *testing.T) {
+// An old pod that has stopped at a new event keeps its partitions, and one that cannot read a new row keeps getting
+// queries. With a surge of 1, these would wait until all other pods have been replaced in turn.
+func TestAllPodsThatReadEventsAreReplacedAtOnce(t *testing.T) {
 	objects := render(t)
-	for role, want := range map[string]string{"project": "100%", "react": "100%", "api": "1"} {
+	for role, want := range map[string]string{"project": "100%", "react": "100%", "api": "100%", "gateway": "1"} {
 		spec := find[appsv1.Deployment](t, objects, "shop-cqrsflow-"+role).Spec
 		if surge := spec.Strategy.RollingUpdate.MaxSurge.String(); surge != want {
 			t.Errorf("%s has maxSurge %s, want %s", role, surge, want)

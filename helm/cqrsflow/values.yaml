@@ -352,6 +352,8 @@ roles:
     # As for gateway. It is behind the gateway, but also public if it has a separate Ingress or another type of Service
     # than ClusterIP.
     http: true
+    # All new pods start at once, because an old pod responds with 503 if a row has a field that it does not know.
+    maxSurge: 100%
     autoscaling:
       # none or hpa.
       type: none
