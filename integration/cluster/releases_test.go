@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/types/pluginpb"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	benchv1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/bench/v1"
 )
 
@@ -119,7 +120,15 @@ func (r *release) rollBackWallets(t *testing.T, faulty int) {
 func (r *release) awaitEnd(t *testing.T, number int) {
 	t.Helper()
 	selector := fmt.Sprintf("app.kubernetes.io/instance=%s,app.kubernetes.io/version=cluster-%d", r.name, number)
-	r.must(t, "kubectl", "wait", "--for=delete", "pods", "-l", selector, "--timeout=300s")
+	// `kubectl wait --for=delete` would also wait for the next pod of a StatefulSet, which has the same name.
+	poll.Eventually(t, 2*harness.Timeout, "the pods of the previous image end", func() error {
+		pods, err := r.run("", "kubectl", "get", "pods", "-l", selector, "-o", "name")
+		if err == nil && pods != "" {
+			err = fmt.Errorf("these still exist: %s", pods)
+		}
+
+		return err
+	})
 }
 
 // loadWallets builds and loads the image of a release of internal/wallets, and returns the path of its program.
