@@ -26,12 +26,16 @@ type Composite struct {
 
 // CompositePart is one request of a [Composite].
 type CompositePart struct {
-	// Name is the key under which the JSON object contains this part's response.
+	// Name is the key under which the JSON object contains this part's response. An empty response, such as one with
+	// the status 204, is null. The names "errors" and "query" are reserved.
 	Name string
 	// Get is the path and query to request from the API. Behind the "gateway" role, it can also be a path of any
 	// backend in the gateway's routes. Get can contain the variables of the route's path ("/v1/orders/{id}"). It can
 	// also contain fields from the response of an earlier part ("/v1/customers/{order.customer}",
 	// "/v1/products/{order.lines.0.sku}"), in which case this request waits for that part.
+	//
+	// The value of a query parameter can come from the caller's query ("/v1/orders?limit={query.limit}"). The parameter
+	// is left out if the caller omits it. The route rejects query parameters that no part uses.
 	Get string
 	// Optional lets the route succeed if this part fails or times out. The part is then null, and the key "errors" maps
 	// the part's name to its error response (an RFC 9457 problem). If a required part fails, the route returns only

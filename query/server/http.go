@@ -97,6 +97,7 @@ func configuredRoutes(cfg HTTPConfig, service *Service, queries *httpapi.Handler
 		routes.Add(documents.DescribeComposite(composite), api.Route{
 			Method: http.MethodGet,
 			Path:   composite.Path,
+			Query:  composite.QueryParams(),
 			Handle: func(call *api.Call) error { return queries.ServeComposite(call, composite) },
 		})
 	}

@@ -9,7 +9,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 )
 
 // A composite route requests its parts in parallel, and a part can use the result of another part. A failed part fails
@@ -77,4 +81,70 @@ routes:
 	f.send("GET", "/late", "").expectProblem(t, http.StatusGatewayTimeout, "gateway_timeout")
 	f.send("GET", "/lost", "").expectProblem(t, http.StatusNotFound, "not_found")
 	f.send("GET", "/itself", "").expectProblem(t, http.StatusInternalServerError, "internal")
+}
+
+// withComposite starts a gateway whose route /all has the parts. All other paths lead to the handler.
+func withComposite(t *testing.T, h http.HandlerFunc, parts ...compose.Part) *fixture {
+	return newFixture(t, func(c *proxy.Config) {
+		c.Backends = []proxy.Backend{{Name: "one", URL: startBackend(t, h)}}
+		c.Table.Routes = []proxy.Route{catchAllRoute("one"), {Methods: []string{"GET"}, Path: "/all", Parts: parts}}
+	})
+}
+
+func TestResponsesOfParts(t *testing.T) {
+	send := func(status int, body string) response {
+		backend := func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", "120")
+			w.WriteHeader(status)
+			_, _ = io.WriteString(w, body)
+		}
+		return withComposite(t, backend, compose.Part{Name: "cart", Get: "/cart"}).send("GET", "/all", "")
+	}
+
+	assert.JSONEq(t, `{"cart": null}`, string(send(204, "").body))
+	assert.JSONEq(t, `{"cart": null}`, string(send(200, "").body))
+	assert.JSONEq(t, `{"cart": null}`, string(send(200, "\n").body))
+	assert.JSONEq(t, `{"cart": [1]}`, string(send(200, "[1]").body))
+	send(200, "OK").expectProblem(t, 502, "bad_gateway")
+	send(302, "").expectProblem(t, 502, "bad_gateway")
+
+	busy := send(503, `{"error": "busy"}`)
+	busy.expectProblem(t, 503, "part_failed")
+	assert.Equal(t, "120", busy.header.Get("Retry-After"))
+}
+
+func TestQueryParametersOfParts(t *testing.T) {
+	f := withComposite(t, echo,
+		compose.Part{Name: "orders", Get: "/orders?limit={query.limit}&mine=true&status={query.status}"},
+		compose.Part{Name: "offers", Get: "/offers?size={query.limit}"})
+	for query, want := range map[string][2]string{
+		"":                       {"/orders?mine=true", "/offers"},
+		"?limit=1":               {"/orders?mine=true&limit=1", "/offers?size=1"},
+		"?status=a&status=b":     {"/orders?mine=true&status=a&status=b", "/offers"},
+		"?status=a%26mine=false": {"/orders?mine=true&status=a%26mine%3Dfalse", "/offers"},
+	} {
+		var got struct{ Orders, Offers echoed }
+		require.NoError(t, json.Unmarshal(f.send("GET", "/all"+query, "").body, &got))
+		assert.Equal(t, want, [2]string{got.Orders.Target, got.Offers.Target}, query)
+	}
+
+	for _, query := range []string{"?mine=false", "?size=1", "?limit=", "?limit=%zz", "?limit=1;x=2"} {
+		f.send("GET", "/all"+query, "").expectProblem(t, 400, "malformed_request")
+	}
+
+	unknown := f.send("GET", "/all?limt=1", "")
+	assert.Contains(t, string(unknown.body), "limt: there is no such parameter; there are limit, status")
+}
+
+func TestMisplacedQueryParameters(t *testing.T) {
+	for part, want := range map[string]string{
+		`{name: a, get: "/a/{query.id}"}`:     "must be the whole value of a query parameter",
+		`{name: a, get: "/a?b=x{query.id}"}`:  "must be the whole value of a query parameter",
+		`{name: a, get: "/a?{query.id}=x"}`:   "must be the whole value of a query parameter",
+		`{name: a, get: "/a?limit={limit}"}`:  "a query parameter is written {query.limit}",
+		`{name: query, get: "/a?limit=1000"}`: `is not "errors" or "query"`,
+	} {
+		_, err := proxy.ParseTable("routes.yaml", []byte("routes: [{get: /all, parts: ["+part+"]}]"))
+		assert.ErrorContains(t, err, want, part)
+	}
 }

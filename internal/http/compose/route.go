@@ -69,15 +69,15 @@ func (r Route) checkPart(part Part, earlier []Part) error {
 	indexOfEarlier := func(name string) int {
 		return slices.IndexFunc(earlier, func(p Part) bool { return p.Name == name })
 	}
-	isNameTaken := part.Name == errorsMember || indexOfEarlier(part.Name) >= 0
+	isNameTaken := part.Name == errorsMember || part.Name == queryName || indexOfEarlier(part.Name) >= 0
 	isLocalPath := strings.HasPrefix(part.Get, "/") && !strings.HasPrefix(part.Get, "//")
 	withoutPlaceholders := placeholder.ReplaceAllString(part.Get, "")
 
 	switch {
 	case !partName.MatchString(part.Name) || isNameTaken:
 		return fmt.Errorf(
-			"it needs a unique name of letters, digits and underscores that begins in lower case and is not %q",
-			errorsMember)
+			"it needs a unique name of letters, digits and underscores that begins in lower case and is not %q or %q",
+			errorsMember, queryName)
 	case !isLocalPath || strings.ContainsAny(withoutPlaceholders, "{}# "):
 		return fmt.Errorf(
 			"%q must be a path of this server, such as /v1/orders/{id} or /v1/customers/{order.customer}", part.Get)
@@ -85,16 +85,22 @@ func (r Route) checkPart(part Part, earlier []Part) error {
 		return errors.New("its timeout is below 0")
 	}
 
-	for _, match := range placeholder.FindAllStringSubmatch(part.Get, -1) {
+	rest, _ := part.split()
+	for _, match := range placeholder.FindAllStringSubmatch(rest, -1) {
 		text := match[0]
 		name := match[1]
 		isPathVariable := match[2] == ""
 		if isPathVariable {
 			if !slices.Contains(strings.Split(r.Path, "/"), text) {
-				return fmt.Errorf("%s is not a variable of the route's path", text)
+				return fmt.Errorf("%s is not a variable of the route's path; a query parameter is written {query.%s}",
+					text, name)
 			}
 
 			continue
+		}
+
+		if name == queryName {
+			return fmt.Errorf("%s must be the whole value of a query parameter, as in ?limit={query.limit}", text)
 		}
 
 		index := indexOfEarlier(name)

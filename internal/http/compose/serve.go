@@ -40,6 +40,10 @@ func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler
 			fmt.Errorf("the composite route %s is a part of another one, or of itself", r.Path))
 	}
 
+	if problem := r.checkQuery(req.URL.RawQuery); problem != nil {
+		return problem
+	}
+
 	ctx, cancel := context.WithCancel(context.WithValue(req.Context(), partKey{}, true))
 	defer cancel()
 	results := make(map[string]*result, len(r.Parts))
@@ -74,7 +78,6 @@ func (r Route) write(w http.ResponseWriter, results map[string]*result) {
 	for i, part := range r.Parts {
 		res := results[part.Name]
 		if res.problem != nil {
-			res.body = []byte("null")
 			problems[part.Name] = res.problem
 		} else if stale := res.header.Get("Cqrs-Stale"); stale != "" {
 			w.Header().Set("Cqrs-Stale", stale)
@@ -84,7 +87,12 @@ func (r Route) write(w http.ResponseWriter, results map[string]*result) {
 			out.WriteByte(',')
 		}
 
-		fmt.Fprintf(out, "%q:%s", part.Name, bytes.TrimSpace(res.body))
+		body := res.body
+		if res.problem != nil || len(body) == 0 {
+			body = []byte("null")
+		}
+
+		fmt.Fprintf(out, "%q:%s", part.Name, body)
 	}
 
 	if len(problems) > 0 {
@@ -147,7 +155,7 @@ func (r Route) fetch(
 	}()
 	select {
 	case <-served:
-		res.body = response.Body.Bytes()
+		res.body = response.text()
 		res.header = response.Header()
 		res.problem = response.problem(part)
 	case <-ctx.Done():
@@ -191,7 +199,8 @@ func (r Route) target(
 		})
 	}
 
-	path, query, _ := strings.Cut(part.Get, "?")
+	rest, passed := part.split()
+	path, query, _ := strings.Cut(rest, "?")
 	path = fill(path, ".", url.PathEscape) // ".." would lead to another path
 	query = fill(query, "", url.QueryEscape)
 	if problem != nil {
@@ -203,7 +212,7 @@ func (r Route) target(
 		return nil, httpserver.InternalError().Because(err)
 	}
 
-	target.RawQuery = query
+	target.RawQuery = appendPassed(query, passed, requestURL.Query())
 	return target, nil
 }
 
@@ -263,20 +272,28 @@ func (w *recorder) Write(b []byte) (int, error) {
 	return w.Body.Write(b)
 }
 
-// problem returns the problem that the response represents, or nil if the response is usable.
+// text returns the body without surrounding white space.
+func (w *recorder) text() []byte { return bytes.TrimSpace(w.Body.Bytes()) }
+
+// problem returns the problem that the response represents, or nil if the response is JSON or empty.
 func (w *recorder) problem(p Part) *httpserver.Problem {
-	if !w.incomplete {
-		isSuccess := w.Status >= http.StatusOK && w.Status < http.StatusMultipleChoices
-		if isSuccess && json.Valid(w.Body.Bytes()) {
-			return nil
-		}
-		if w.Status >= http.StatusBadRequest {
-			return w.decodeProblem()
-		}
+	unusable := func(reason string) *httpserver.Problem {
+		return httpserver.NewProblem(http.StatusBadGateway, "bad_gateway", "Bad gateway",
+			"The response of the part "+p.Name+" "+reason+".")
 	}
 
-	return httpserver.NewProblem(http.StatusBadGateway, "bad_gateway", "Bad gateway",
-		"The response of the part "+p.Name+" is not JSON, is incomplete, or is too large.")
+	switch text := w.text(); {
+	case w.incomplete:
+		return unusable("is incomplete or too large")
+	case w.Status >= http.StatusBadRequest:
+		return w.decodeProblem()
+	case w.Status >= http.StatusMultipleChoices:
+		return unusable("is a redirect")
+	case len(text) > 0 && !json.Valid(text):
+		return unusable("is not JSON")
+	}
+
+	return nil
 }
 
 // decodeProblem converts an error response to a problem.
