@@ -129,7 +129,8 @@ type Config struct {
 	// Hosts are the names under which the ports of the process may be requested, such as "shop.example". IP addresses
 	// and "localhost" are always accepted. By default, all other names are accepted, too, except with embedded servers.
 	Hosts []string `key:"http.hosts"`
-	// TrustedProxies are the addresses or networks of proxies that report the client's address in X-Forwarded-For.
+	// TrustedProxies are the addresses or networks of proxies that report the client's address in X-Forwarded-For. The
+	// gateway also accepts their X-Forwarded-Proto, X-Forwarded-Host, X-Forwarded-Port and X-Forwarded-Prefix.
 	TrustedProxies []string `key:"http.trusted_proxies"`
 	// MaxBody is the maximum size of a request body, in bytes. The default is 1 MiB.
 	MaxBody int64 `key:"http.max_body"`

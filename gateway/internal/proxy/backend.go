@@ -20,7 +20,9 @@ type backend struct {
 	// inFlight is the concurrency limit for requests that get an immediate response. waiting is the limit for requests
 	// that may wait.
 	inFlight, waiting *admission
-	transport         *http.Transport
+	// transport sends the requests that may be repeated. freshTransport sends all others, and reuses a connection only
+	// within freshIdleTimeout.
+	transport, freshTransport *http.Transport
 }
 
 // newBackend validates the configuration of a backend and creates its transport. Errors wrap event.ErrConfig.
@@ -63,8 +65,17 @@ func newBackend(cfg Backend) (*backend, error) {
 		// Backends are internal, so the environment's proxy is not used.
 		Proxy: nil,
 	}
+	out.freshTransport = out.transport.Clone()
+	out.freshTransport.IdleConnTimeout = freshIdleTimeout
 	return out, nil
 }
+
+// freshIdleTimeout is how long a connection may have been idle before it carries a request that cannot be repeated.
+//
+// If a server closes an idle connection while a request is on its way, the gateway cannot know whether the request has
+// arrived (RFC 9112, 9.5). Node.js closes idle connections after 5 s and gunicorn after 2 s, and most servers accept no
+// setting below 1 s. A busy route still reuses its connections.
+const freshIdleTimeout = 250 * time.Millisecond
 
 // maxResponseHeaderBytes limits the header of a backend's response.
 const maxResponseHeaderBytes = 64 << 10

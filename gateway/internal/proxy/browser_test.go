@@ -81,6 +81,7 @@ func TestPages(t *testing.T) {
 			w.WriteHeader(500)
 			_, _ = io.WriteString(w, "<p>sorry")
 		}))
+		c.Table.Backends[0].Trusted = false
 		for _, rt := range builtIn(t).Routes {
 			if rt.Backend == "console" && rt.Path != "/" {
 				rt.Backend, rt.Limits = "one", nil
@@ -102,7 +103,10 @@ func TestPages(t *testing.T) {
 		}
 	}
 
-	f.send("POST", "/x", "", "Origin", ours).expectProblem(t, 502, "bad_gateway")
+	if got := f.send("POST", "/x", "", "Origin", ours); string(got.body) != "<p>sorry" {
+		t.Errorf("a route without pages did not forward the request of a listed site: %s", got)
+	}
+
 	if got := f.send("POST", "/console/x", "", "Sec-Fetch-Site", "same-origin"); got.status != 500 ||
 		string(got.body) != "<p>sorry" {
 		t.Errorf("its own page: %s", got)

@@ -62,6 +62,7 @@ func (c *call) inProcessRequest() *http.Request {
 		r.RemoteAddr = netip.AddrPortFrom(c.source, 0).String()
 	}
 
+	c.forwarded.SetHeaders(r.Header)
 	return r
 }
 
@@ -96,11 +97,7 @@ func (g *Gateway) setOutboundHeaders(call *call, out *http.Request) {
 		header.Set("X-Forwarded-For", call.source.String())
 	}
 
-	header.Set("X-Forwarded-Host", call.r.Host)
-	header.Set("X-Forwarded-Proto", "http")
-	if call.r.TLS != nil {
-		header.Set("X-Forwarded-Proto", "https")
-	}
+	call.forwarded.SetHeaders(header)
 
 	// An untrusted backend must not receive credentials with which it could act as the caller.
 	if !call.route.backend.Trusted {
@@ -120,8 +117,17 @@ func (g *Gateway) setOutboundHeaders(call *call, out *http.Request) {
 // cookiePrefix is the name prefix of cqrsflow's cookies. The console's cookie contains the user's tokens.
 const cookiePrefix = "__Host-cqrsflow-"
 
-// filterResponse rejects the error pages of frameworks and proxies, and removes headers that the gateway sets itself.
+// filterResponse rejects the error pages of proxies in front of cqrsflow's roles, and removes headers that the gateway
+// sets itself.
 func (rt *route) filterResponse(resp *http.Response) error {
+	if rt.isForeignError(resp) {
+		return errForeignResponse
+	}
+
+	if resp.Header["Content-Type"] == nil { // Otherwise net/http would guess a type, which could be text/html.
+		callOf(resp.Request.Context()).w.Header()["Content-Type"] = nil
+	}
+
 	gatewayHeaders := []string{"Cqrs-Trace-Id", "X-Request-Id", "X-Content-Type-Options", "Strict-Transport-Security"}
 	for _, name := range gatewayHeaders {
 		resp.Header.Del(name)
@@ -131,10 +137,6 @@ func (rt *route) filterResponse(resp *http.Response) error {
 		resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], func(c string) bool {
 			return strings.HasPrefix(c, cookiePrefix)
 		})
-	}
-
-	if resp.StatusCode >= http.StatusInternalServerError && !isProblem(resp.Header) && !rt.Pages {
-		return errForeignResponse
 	}
 
 	return nil

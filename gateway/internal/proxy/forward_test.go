@@ -196,7 +196,8 @@ func TestTraceAndRequestID(t *testing.T) {
 	}
 }
 
-// The gateway reveals nothing internal: no headers, no error pages, and no messages of the system.
+// The gateway reveals nothing internal: no headers, no error pages of proxies in front of cqrsflow's roles, and no
+// messages of the system.
 func TestNothingInternalGetsOut(t *testing.T) {
 	t.Parallel()
 	url := startBackend(t, func(w http.ResponseWriter, r *http.Request) {

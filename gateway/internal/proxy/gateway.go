@@ -158,6 +158,7 @@ var compressible = []string{
 func (g *Gateway) Close() {
 	for _, b := range g.backends {
 		b.transport.CloseIdleConnections()
+		b.freshTransport.CloseIdleConnections()
 	}
 }
 

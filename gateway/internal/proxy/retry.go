@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -35,15 +36,43 @@ func waitForRetry(ctx context.Context, retry int, maybeAccepted bool) bool {
 	return backoff.Sleep(ctx, retryDelays[retry]) == nil
 }
 
-// canRetry reports whether a request that failed with err may be sent again. That is true if the request certainly has
-// not arrived, changes nothing, or is a command, which the backend deduplicates by its ID. In each case, the whole
-// body must have been buffered, because it has to be sent again.
+// canRetry reports whether a request that failed with err may be sent again, because it is repeatable or certainly has
+// not arrived.
 func (c *call) canRetry(err error) bool {
-	if b, ok := c.r.Body.(*body); ok && b.buffered == nil {
-		return false
+	return c.isRepeatable() || notSent(err) && c.isBodyBuffered()
+}
+
+// isRepeatable reports whether a request may be sent again although it may have arrived. That is true if the request
+// changes nothing, or is a command, which the backend deduplicates by its ID.
+func (c *call) isRepeatable() bool {
+	return (isSafeMethod(c.r.Method) || c.route.Command) && c.isBodyBuffered()
+}
+
+// isBodyBuffered reports whether the gateway has the whole body, which it needs to send a request again.
+func (c *call) isBodyBuffered() bool {
+	b, hasBody := c.r.Body.(*body)
+	return !hasBody || b.buffered != nil
+}
+
+// withoutTransportRetries changes r so that http.Transport does not retry it if it could change something.
+//
+// If a reused connection breaks, the transport silently sends a request without a body again if it has an idempotency
+// key, although the backend may ignore such keys. The transport recognizes only the canonical spelling of the header's
+// name, whereas the case makes no difference to servers.
+func withoutTransportRetries(r *http.Request) *http.Request {
+	if r.Body != nil || isSafeMethod(r.Method) {
+		return r
 	}
 
-	return notSent(err) || isSafeMethod(c.r.Method) || c.route.Command
+	r.Header = r.Header.Clone()
+	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
+		if values, ok := r.Header[name]; ok {
+			delete(r.Header, name)
+			r.Header[strings.ToLower(name)] = values
+		}
+	}
+
+	return r
 }
 
 // cloneForRetry returns a copy of the request whose body starts from the beginning. The header is copied because the

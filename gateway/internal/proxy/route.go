@@ -49,8 +49,8 @@ type Route struct {
 	// EncodedSlash allows %2F inside a segment.
 	EncodedSlash bool
 
-	// Pages means that the backend serves people in browsers, who are identified by a cookie. The backend's error pages
-	// are passed on. Mutating requests from other sites are rejected, even from the sites in Config.Origins.
+	// Pages means that the backend serves people in browsers, who are identified by a cookie. The gateway's errors are
+	// pages, too. Mutating requests from other sites are rejected, even from the sites in Config.Origins.
 	Pages bool
 
 	// source is the file and line of the route. builtin is true for the routes of Defaults.

@@ -31,7 +31,11 @@ type call struct {
 	span  tracing.Span
 	// source is the client's address. It is the zero Addr if the address is unknown.
 	source netip.Addr
-	began  time.Time
+	// forwarded is the URL that the client has requested.
+	forwarded httpserver.Forwarded
+	// cors holds the CORS headers until the response is sent, so that no backend can change them.
+	cors  httpserver.ResponseBuffer
+	began time.Time
 	// route is nil until the router has found it. caller is anonymous until the request has been authenticated.
 	route  *route
 	caller authn.Caller
@@ -58,20 +62,23 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	call := &call{
-		w:           &httpserver.ResponseRecorder{ResponseWriter: w, Filter: removeInternalResponseHeaders},
+		w:           &httpserver.ResponseRecorder{ResponseWriter: w},
 		conn:        w,
 		r:           r,
 		trace:       httpserver.TraceOf(r.Header),
 		source:      g.cfg.Proxies.SourceOf(r),
+		forwarded:   g.forwardedOf(r),
 		began:       time.Now(),
 		wantsStream: sse.Requested(r),
 	}
+	call.w.Filter = call.finishResponseHeader
+	r.Host = call.forwarded.Host // for the origin check, and for backends in this process
 	call.span = call.trace.Begin(g.cfg.Tracer, r, "gateway")
 	header := call.w.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Cqrs-Trace-Id", call.trace.TraceID)
 	header.Set("X-Request-Id", call.requestID())
-	if r.TLS != nil {
+	if call.forwarded.Proto == "https" {
 		header.Set("Strict-Transport-Security", "max-age=31536000")
 	}
 	defer g.logRequest(call)
@@ -86,8 +93,9 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	if g.origins.CORS != nil {
-		g.origins.CORS.HandlerFunc(call.w, r)
-		if call.w.Status != 0 { // the CORS handler has responded to a preflight request
+		g.origins.CORS.HandlerFunc(&call.cors, r)
+		if call.cors.Status != 0 { // the CORS handler has responded to a preflight request
+			call.w.WriteHeader(call.cors.Status)
 			return
 		}
 	}
@@ -101,6 +109,16 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if call.w.Status == 0 { // as in net/http, a handler that writes nothing responds with 200
 		call.w.WriteHeader(http.StatusOK)
 	}
+}
+
+// forwardedOf returns the URL that the client has requested. The request for a part of a composite route does not come
+// from a proxy, so it inherits the URL from the call of that route.
+func (g *Gateway) forwardedOf(r *http.Request) httpserver.Forwarded {
+	if parent, ok := r.Context().Value(callKey{}).(*call); ok {
+		return parent.forwarded
+	}
+
+	return g.cfg.Proxies.ForwardedOf(r)
 }
 
 // serve writes to w, which may compress the response before it reaches call.w.

@@ -31,15 +31,20 @@ var (
 )
 
 // RoundTrip sends a request to the backend. If there is no response, it retries requests for which that is safe. A
-// proxy's error page about an unavailable backend counts as no response.
+// proxy's error page about an unavailable role of cqrsflow counts as no response.
 func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 	call := callOf(r.Context())
+	transport := u.route.backend.transport
+	if !call.isRepeatable() {
+		transport = u.route.backend.freshTransport
+	}
+
 	var lastSentErr error // the error of the last attempt that may have arrived
 	for attempt := 0; ; attempt++ {
-		resp, err := u.route.backend.transport.RoundTrip(r.WithContext(finalResponsesOnly{r.Context()}))
+		resp, err := transport.RoundTrip(withoutTransportRetries(r.WithContext(finalResponsesOnly{r.Context()})))
 		repeatsCommand := lastSentErr != nil && call.route.Command
 		switch {
-		case err == nil && isProxyError(resp):
+		case err == nil && u.route.isForeignError(resp) && isGatewayError(resp):
 			err = errForeignResponse
 		case err == nil && repeatsCommand && isTemporaryRejection(resp):
 			err = errRetryRejected
@@ -92,11 +97,17 @@ func discard(resp *http.Response) {
 	_ = resp.Body.Close()
 }
 
-// isProxyError reports whether the response is a proxy's error page about an unavailable backend. Errors of the backend
-// itself are problem documents.
-func isProxyError(resp *http.Response) bool {
-	return resp.StatusCode >= http.StatusBadGateway && resp.StatusCode <= http.StatusGatewayTimeout &&
-		!isProblem(resp.Header)
+// isForeignError reports whether the response is the error page of a proxy between the gateway and one of cqrsflow's
+// roles. The errors of a role are problem documents or, for a custom route, at least have a trace ID. The responses of
+// other backends cannot be told from those of a proxy, so they all count as the backend's own.
+func (rt *route) isForeignError(resp *http.Response) bool {
+	isFromRole := isProblem(resp.Header) || resp.Header.Get("Cqrs-Trace-Id") != ""
+	return rt.backend.Trusted && resp.StatusCode >= http.StatusInternalServerError && !isFromRole
+}
+
+// isGatewayError reports whether the status is 502, 503 or 504, with which proxies report an unavailable server.
+func isGatewayError(resp *http.Response) bool {
+	return resp.StatusCode >= http.StatusBadGateway && resp.StatusCode <= http.StatusGatewayTimeout
 }
 
 // isTemporaryRejection reports whether the backend asks the client to send the request again later.

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Proxies are the addresses of the proxies that are trusted to report in X-Forwarded-For where a request came from. The
-// zero value trusts none.
+// Proxies are the addresses of the proxies that are trusted to report, in X-Forwarded-* headers, where a request came
+// from and which URL the client has requested. The zero value trusts none.
 type Proxies []netip.Prefix
 
 // SourceOf returns the address that a request came from: the address of the connection, or the address that a trusted

@@ -40,15 +40,10 @@ func NewOrigins(origins []string) (*Origins, error) {
 				http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch,
 				http.MethodDelete, http.MethodHead,
 			},
-			AllowedHeaders: []string{
-				"Authorization", "Content-Type", "Cqrs-After", "Cqrs-Await", "Cqrs-By", "Cqrs-Metadata", "Cqrs-Tenant",
-				"Cqrs-Unit", "Cqrs-Wait-For", "Idempotency-Key", "If-Match", "If-None-Match", "Prefer", "Traceparent",
-				"Tracestate", "X-Request-Id",
-			},
-			ExposedHeaders: []string{
-				"Cqrs-Position", "Cqrs-Stale", "Cqrs-Trace-Id", "ETag", "Idempotent-Replayed",
-				"Location", "RateLimit", "RateLimit-Policy", "Retry-After", "X-Request-Id",
-			},
+			// A list of headers would protect nothing, because clients other than browsers can send and read all of
+			// them. It would only break libraries that add headers, such as those for tracing.
+			AllowedHeaders:       []string{"*"},
+			ExposedHeaders:       []string{"*"},
 			MaxAge:               preflightMaxAge,
 			OptionsSuccessStatus: http.StatusNoContent,
 		})
