@@ -264,7 +264,8 @@ func TestAuditAndPendingChanges(t *testing.T) {
 	}
 }
 
-// Sources and sessions are deleted a day after their last change, and sessions in the audit after 90 days. Users stay.
+// Sources and expired sessions are deleted a day after their last change, and sessions in the audit after 90 days.
+// Users stay.
 func TestPruneDeletesOldRows(t *testing.T) {
 	t.Parallel()
 	now := time.Now()

@@ -8,31 +8,24 @@ import (
 )
 
 const (
-	// staleRowRetention is how long sessions and sources are kept after their last change. After this time, a session
-	// has expired, and the failed logins from a source (a network address) no longer count.
+	// staleRowRetention is how long sources and ended sessions are kept after their last change. After this time, the
+	// failed logins from a source (a network address) no longer count.
 	staleRowRetention = 24 * time.Hour
-	// sessionAuditRetention is how long the audit table keeps the start and the end of a session. These rows expire
-	// because users can cause an unlimited number of them.
-	sessionAuditRetention = 90 * 24 * time.Hour
 	// maxUnknownAddresses is the number of e-mail addresses without an account whose login attempts are kept. The limit
 	// is a count and not an age: the failures of real users never expire, so failures that expired would reveal that an
 	// address has no account.
 	maxUnknownAddresses = 100_000
 )
 
-// Prune deletes stale sessions and sources, and the audit rows of old sessions. If there are too many unknown
-// addresses, it also deletes the least recently tried addresses.
+// Prune deletes obsolete sessions (see pruneSessions) and stale sources. If there are too many unknown addresses, it
+// also deletes the least recently tried addresses.
 func (s *Store) Prune(ctx context.Context) error {
 	now := s.decisionTime(time.Now(), time.Time{})
-	for _, table := range []string{"sessions", "sources"} {
-		_, err := s.exec(ctx, "DELETE FROM {accounts}."+table+" WHERE changed_at < $1", now.Add(-staleRowRetention))
-		if err != nil {
-			return classifyError(err)
-		}
+	if err := s.pruneSessions(ctx, now); err != nil {
+		return classifyError(err)
 	}
 
-	_, err := s.exec(ctx, "DELETE FROM {accounts}.audit WHERE session_id IS NOT NULL AND at < $1",
-		now.Add(-sessionAuditRetention))
+	_, err := s.exec(ctx, "DELETE FROM {accounts}.sources WHERE changed_at < $1", now.Add(-staleRowRetention))
 	if err != nil {
 		return classifyError(err)
 	}

@@ -28,7 +28,7 @@ func (s *Store) List(ctx context.Context, limit int, afterID string) ([]Row[*use
 	return s.Users.queryRows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", afterID, limit)
 }
 
-// SessionsOf returns at most 1,000 sessions of a user that have not ended, the latest first.
+// SessionsOf returns at most maxSessionsPerUser sessions of a user that have not ended, the latest first.
 func (s *Store) SessionsOf(
 	ctx context.Context,
 	userID string,
@@ -37,7 +37,7 @@ func (s *Store) SessionsOf(
 	rows, err := s.Sessions.queryRows(ctx,
 		`WHERE user_id = $1 AND state->>'status' = 'SESSION_STATUS_ACTIVE'
 			AND (state->>'idleExpiresAt')::timestamptz > $2
-		ORDER BY id DESC LIMIT 1000`, userID, s.decisionTime(time.Now(), time.Time{}))
+		ORDER BY id DESC LIMIT $3`, userID, s.decisionTime(time.Now(), time.Time{}), maxSessionsPerUser)
 	live := rows[:0]
 	for _, row := range rows {
 		if checkSessionValid(userState, row.ID, row.State, row.At) == nil {
