@@ -32,10 +32,12 @@ type Config struct {
 	Keys string `key:"identity.keys" secret:"true" format:"keys" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first key is used for new values."`
 	// MaxConcurrentHashes is the maximum number of passwords that are hashed at the same time. The default is 2.
 	MaxConcurrentHashes int `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many requests can wait; further requests are rejected."`
-	// Lifetime is the maximum duration of a session. The default and upper limit is 24 h.
-	Lifetime time.Duration `key:"identity.session_lifetime" default:"24h" min:"1m" max:"24h" help:"Maximum duration of a session."`
-	// Idle is the maximum time between two refreshes of a session. The default and upper limit is 1 h.
-	Idle time.Duration `key:"identity.session_idle" default:"1h" min:"1m" max:"1h" help:"Maximum time between two refreshes of a session."`
+	// Lifetime is the maximum duration of a session, from one minute to 365 days. The default is 24 h. A change applies
+	// to new sessions.
+	Lifetime time.Duration `key:"identity.session_lifetime" default:"24h" min:"1m" max:"8760h" help:"Maximum duration of a session, however often it is refreshed. A change applies to new sessions."`
+	// Idle is the maximum time between two refreshes of a session, from one minute to 365 days. The default is 1 h. It
+	// does not extend Lifetime. A change applies to new sessions.
+	Idle time.Duration `key:"identity.session_idle" default:"1h" min:"1m" max:"8760h" help:"Maximum time between two refreshes of a session, within identity.session_lifetime. A change applies to new sessions."`
 	// SecondFactor enforces second factors. If it is true, a role that requires a second factor is granted only in
 	// sessions that have used one. The default is true, except in development.
 	SecondFactor *bool `key:"identity.second_factor" default:"true" dev:"false" help:"Whether roles that require a second factor are granted only in sessions that have used one."`

@@ -121,10 +121,10 @@ func (l *Login) accessToken(ctx context.Context) (string, error) {
 		return stored.AccessToken, nil
 	}
 
-	// A refresh token is valid only once, so an interruption must not lose the response.
+	// If the response is lost, the next subcommand presents the same token, which the server accepts as a retry.
 	var issued Tokens
 	request := map[string]string{"refreshToken": stored.RefreshToken}
-	if err := l.Anonymous().Post(context.WithoutCancel(ctx), "/v1/auth/refresh", request, &issued); err != nil {
+	if err := l.Anonymous().Post(ctx, "/v1/auth/refresh", request, &issued); err != nil {
 		return "", fmt.Errorf("renew the login: %w; %s", err, loginHint)
 	}
 

@@ -81,8 +81,8 @@ type Config struct {
 	PublicURL string
 	// Proxies are the trusted proxies in front of the service.
 	Proxies httpserver.Proxies
-	// SessionLifetime is the maximum duration of a session (default and at most 24 h). SessionIdle is the maximum time
-	// between refreshes (default and at most 1 h).
+	// SessionLifetime is the maximum duration of a session (default 24 h). SessionIdle is the maximum time between
+	// refreshes (default 1 h). Both can be from one minute to 365 days, and apply to new sessions.
 	SessionLifetime, SessionIdle time.Duration
 	// WithoutSecondFactor grants all of a user's roles even if a role requires a second factor and the session has not
 	// used one. It is meant for development.
@@ -97,12 +97,15 @@ type Config struct {
 	Now func() time.Time
 }
 
-// The defaults of Config. For sessions, the default is also the maximum.
+// The defaults of Config.
 const (
-	maxSessionLifetime = 24 * time.Hour
-	maxSessionIdle     = time.Hour
-	defaultTimeout     = 15 * time.Second
+	defaultSessionLifetime = 24 * time.Hour
+	defaultSessionIdle     = time.Hour
+	defaultTimeout         = 15 * time.Second
 )
+
+// maxSessionDuration is the upper limit of both SessionLifetime and SessionIdle.
+const maxSessionDuration = 365 * 24 * time.Hour
 
 // validate applies the defaults and checks the configuration. Its error wraps event.ErrConfig.
 func (c *Config) validate() error {
@@ -110,8 +113,8 @@ func (c *Config) validate() error {
 		return fmt.Errorf("%w: identity: "+format, append([]any{event.ErrConfig}, args...)...)
 	}
 	c.Product = cmp.Or(c.Product, "cqrsflow")
-	c.SessionLifetime = cmp.Or(c.SessionLifetime, maxSessionLifetime)
-	c.SessionIdle = cmp.Or(c.SessionIdle, maxSessionIdle)
+	c.SessionLifetime = cmp.Or(c.SessionLifetime, defaultSessionLifetime)
+	c.SessionIdle = cmp.Or(c.SessionIdle, defaultSessionIdle)
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Now == nil {
@@ -153,10 +156,10 @@ func (c *Config) validate() error {
 		return configError("PublicURL is %q; it must be a URL such as https://shop.example", c.PublicURL)
 	case strings.ContainsAny(c.Product, ":\r\n"):
 		return configError("Product is %q; it must not contain a colon or a line break", c.Product)
-	case c.SessionLifetime < time.Minute || c.SessionLifetime > maxSessionLifetime:
-		return configError("SessionLifetime is %v; it must be 1m to 24h", c.SessionLifetime)
-	case c.SessionIdle < time.Minute || c.SessionIdle > maxSessionIdle:
-		return configError("SessionIdle is %v; it must be 1m to 1h", c.SessionIdle)
+	case c.SessionLifetime < time.Minute || c.SessionLifetime > maxSessionDuration:
+		return configError("SessionLifetime is %v; it must be 1m to 8760h", c.SessionLifetime)
+	case c.SessionIdle < time.Minute || c.SessionIdle > maxSessionDuration:
+		return configError("SessionIdle is %v; it must be 1m to 8760h", c.SessionIdle)
 	case c.Timeout < time.Second || c.Timeout > time.Minute:
 		return configError("Timeout is %v; it must be 1s to 1m", c.Timeout)
 	}

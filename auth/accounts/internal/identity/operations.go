@@ -116,8 +116,9 @@ func operationDocs() []apidoc.Operation {
 			Path:    "/v1/auth/refresh",
 			ID:      "refreshTokens",
 			Summary: "Refresh tokens",
-			About: "A refresh token works once. A retry within ten seconds gets the same response. Using an older " +
-				"token ends the session.",
+			About: "Returns new tokens. If the response is lost, repeat the request, at any time before the new " +
+				"refresh token has been used. A retry within ten seconds gets the same refresh token. A later retry " +
+				"gets another one, and invalidates the unused one. Presenting an invalidated token ends the session.",
 			Body:     RefreshForm{exampleTokens.RefreshToken},
 			Status:   200,
 			Response: exampleTokens,

@@ -21,8 +21,9 @@ const deviceCookie = "__Host-cqrsflow-device"
 // deviceTokenBytes is the length of the random token in the cookie.
 const deviceTokenBytes = 32
 
-// deviceCookieLifetime is how long a browser keeps the cookie.
-const deviceCookieLifetime = 365 * 24 * time.Hour
+// deviceCookieLifetime is how long a browser keeps the cookie after a login. The cookie is needed at the next login, so
+// it must outlast the longest session. Browsers permit at most 400 days.
+const deviceCookieLifetime = 400 * 24 * time.Hour
 
 // origin returns where a request came from. An IPv6 address is reduced to its /64 network, because the whole network
 // belongs to one customer of a provider.
@@ -65,10 +66,14 @@ func deviceLabel(agent string) string {
 	return agent
 }
 
-// rememberDevice records the device that has just logged in, and sets a cookie if the device is new. The state argument
-// is the user's state at the beginning of the attempt.
+// rememberDevice records the device that has just logged in, and sets or renews its cookie. The state argument is the
+// user's state at the beginning of the attempt.
 func (s *Service) rememberDevice(c *call, user string, state *userv1.UserState, origin *typev1.Origin) {
 	device := origin.GetDevice()
+	if cookie, err := c.r.Cookie(deviceCookie); err == nil && device != nil {
+		setDeviceCookie(c.w, cookie.Value)
+	}
+
 	for _, known := range state.GetDevices() {
 		if string(known.GetDevice()) == string(device) && known.GetLabel() == origin.GetDeviceLabel() {
 			return
@@ -80,15 +85,7 @@ func (s *Service) rememberDevice(c *call, user string, state *userv1.UserState, 
 		_, _ = rand.Read(token[:]) // never fails
 		sum := sha256.Sum256(token[:])
 		device = sum[:]
-		http.SetCookie(c.w, &http.Cookie{
-			Name:     deviceCookie,
-			Value:    base64.RawURLEncoding.EncodeToString(token[:]),
-			Path:     "/",
-			MaxAge:   int(deviceCookieLifetime.Seconds()),
-			Secure:   true,
-			HttpOnly: true,
-			SameSite: http.SameSiteStrictMode,
-		})
+		setDeviceCookie(c.w, base64.RawURLEncoding.EncodeToString(token[:]))
 	}
 
 	s.runLater("remember a device", func(ctx context.Context) error {
@@ -97,5 +94,17 @@ func (s *Service) rememberDevice(c *call, user string, state *userv1.UserState, 
 			Label:  origin.GetDeviceLabel(),
 		})
 		return err
+	})
+}
+
+func setDeviceCookie(w http.ResponseWriter, token string) {
+	http.SetCookie(w, &http.Cookie{
+		Name:     deviceCookie,
+		Value:    token,
+		Path:     "/",
+		MaxAge:   int(deviceCookieLifetime.Seconds()),
+		Secure:   true,
+		HttpOnly: true,
+		SameSite: http.SameSiteStrictMode,
 	})
 }

@@ -132,10 +132,12 @@ func (s *Service) cleanUp(ctx context.Context) error {
 		return err
 	}
 
-	// Operators wait for this message before they remove an old key.
+	// Operators wait for this message before they remove an old key. Until keepOlderFor has passed, links in mails and
+	// the refresh tokens of idle clients still need that key.
 	if allReadable && (reencrypted > 0 || len(keyIDs) > 1) {
 		s.cfg.Logger.Info("the current key encrypts all second factors",
-			"current", keyIDs[0], "unused", keyIDs[1:], "changed", reencrypted)
+			"current", keyIDs[0], "older", keyIDs[1:], "changed", reencrypted,
+			"keepOlderFor", max(s.cfg.SessionIdle, confirmationLifetime).String())
 	}
 
 	return nil

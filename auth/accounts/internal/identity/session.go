@@ -136,7 +136,7 @@ func (s *Service) refresh(c *call) error {
 		return invalidRefresh()
 	case err != nil:
 		return err
-	// The client presented an older token, so the command has revoked the session.
+	// The client presented an invalidated token, so the command has revoked the session.
 	case session.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_ACTIVE:
 		s.cfg.Logger.Warn("a refresh token was reused; its session is revoked",
 			"user", session.GetUser(), "session", sessionID)
@@ -144,7 +144,7 @@ func (s *Service) refresh(c *call) error {
 	}
 
 	if token.RefreshHash(session.GetToken()) != nextHash {
-		// This request is a retry, so return the token that the first request created.
+		// This request is a retry within the grace period, so return the token that the first request created.
 		if next, err = presented.Open(session.GetTokenCiphertext()); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ type loginData struct {
 var loginMessages = map[string]string{
 	"ended":   "Your session has ended. Log in again.",
 	"out":     "You have logged out.",
-	"lost":    "You have logged out here, but the API did not respond. The session itself ends within an hour.",
+	"lost":    "You have logged out here, but the API did not respond. Log in to end the session on your account page.",
 	"kept":    "You have logged out here, but your provider has not ended the session. Log out there, too.",
 	"late":    "The login took too long, or was started in another browser. Try again.",
 	"refused": "The login has failed. The reason is in the console's log.",

@@ -239,7 +239,8 @@ func (c *call) refreshIfExpiring() error {
 	return c.refresh()
 }
 
-// refresh gets new tokens. Concurrent requests get the same tokens, because the API repeats its response for 10 s.
+// refresh gets new tokens. Concurrent requests get the same refresh token, because the API repeats it for 10 s. If the
+// browser does not receive the new cookie, the API accepts the refresh token of the old cookie again.
 func (c *call) refresh() error {
 	if c.session.Provider != "" {
 		return c.refreshAtProvider()

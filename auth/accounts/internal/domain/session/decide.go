@@ -68,26 +68,29 @@ func (d decision) start(command *sessionv1.StartSession) (decider.Events, error)
 	})
 }
 
-// refresh replaces the current refresh token with a new one. If the client presents the previous token within
-// RetryWindow, nothing changes. Any other token has been used before and may be stolen, so refresh revokes the session.
+// refresh replaces the current refresh token with a new one. The client may present the current token or, if it has
+// missed the response, the previous token. The successor of any other token has been used, or the token itself was
+// replaced by a retry. Two parties then have tokens of the session, so refresh revokes it (RFC 9700, 4.14.2).
 func (d decision) refresh(command *sessionv1.RefreshSession) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
 	token := command.GetRotation().GetPresented()
+	isCurrent := bytes.Equal(token, d.state.GetToken())
+	isRetry := bytes.Equal(token, d.state.GetPresented())
 	switch {
-	case bytes.Equal(token, d.state.GetToken()):
-		return emit(&sessionv1.SessionRefreshed{
-			Rotation:    proto.CloneOf(command.GetRotation()),
-			Origin:      proto.CloneOf(command.GetOrigin()),
-			RefreshedAt: d.timestamp,
-		})
-	case bytes.Equal(token, d.state.GetPresented()) && d.now.Sub(d.state.GetRotatedAt().AsTime()) <= RetryWindow:
-		return nil, nil // The client missed the response and is retrying.
+	case !isCurrent && !isRetry:
+		return d.revokeForReuse(command.GetOrigin())
+	case isRetry && d.now.Sub(d.state.GetRotatedAt().AsTime()) <= GracePeriod:
+		return nil, nil
 	}
 
-	return d.revokeForReuse(command.GetOrigin())
+	return emit(&sessionv1.SessionRefreshed{
+		Rotation:    proto.CloneOf(command.GetRotation()),
+		Origin:      proto.CloneOf(command.GetOrigin()),
+		RefreshedAt: d.timestamp,
+	})
 }
 
 // revoke ends the session. If the session is already revoked, the command is accepted and changes nothing.
@@ -107,7 +110,7 @@ func (d decision) revoke(command *sessionv1.RevokeSession) (decider.Events, erro
 	})
 }
 
-// revokeForReuse revokes the session because an old refresh token was presented again. The command is accepted, not
+// revokeForReuse revokes the session because an invalidated refresh token was presented. The command is accepted, not
 // rejected, because it changes the session. The caller sees from the state that there is no new token.
 func (d decision) revokeForReuse(origin *typev1.Origin) (decider.Events, error) {
 	return emit(&sessionv1.SessionRevoked{

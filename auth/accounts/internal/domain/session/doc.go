@@ -1,4 +1,4 @@
-// Package session contains the decider for sessions. A login starts a session, single-use refresh tokens keep it
+// Package session contains the decider for sessions. A login starts a session, rotating refresh tokens keep it
 // active, and expiry or revocation ends it. Each session is a row in PostgreSQL.
 //
 // The table shows the result of each command by session status and presented token. "−" means that the command is
@@ -9,13 +9,14 @@
 //	RefreshSession         session_not_found                           session_expired  session_revoked
 //	  the current token                       SessionRefreshed
 //	  the last one, ≤ 10 s                    −, token_ciphertext is the response
+//	  the last one, later                     SessionRefreshed, which invalidates the current token
 //	  any other                               SessionRevoked (reuse)
 //	RevokeSession          session_not_found  SessionRevoked           SessionRevoked   −
 //	  of another user      session_not_found  session_not_found        ← the same       ← the same
 //	CheckSession           session_not_found  −                        session_expired  session_revoked
 //
 // Before the identity service sends RefreshSession, it checks a MAC which proves that the token was issued for this
-// session. "Any other" token is therefore always an older token of the same session.
+// session. "Any other" token is therefore always an invalidated token of the same session.
 //
 // RefreshSession is also accepted when it revokes the session. Callers must therefore check the status in the state
 // before they return a new token.

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// RetryWindow is how long the last presented refresh token may be presented again, by a client that missed the
-	// response.
-	RetryWindow = 10 * time.Second
-	// ReasonReuse is the reason for revoking a session when an older refresh token is presented. Each token is used
-	// only once, so a second use means that the token was probably stolen.
+	// GracePeriod is how long a retry gets the same successor as the request before it. Concurrent requests, such as
+	// those of two browser tabs, must not invalidate each other's tokens, because their responses arrive in any order.
+	GracePeriod = 10 * time.Second
+	// ReasonReuse is the reason for revoking a session when an invalidated refresh token is presented. A client keeps
+	// only its latest token, so one of the session's tokens was probably stolen.
 	ReasonReuse = "reuse"
 )
 

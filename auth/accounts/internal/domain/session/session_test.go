@@ -61,6 +61,18 @@ func refreshed(n, second int) *sessionv1.SessionRefreshed {
 	return &sessionv1.SessionRefreshed{Rotation: rotation(n), Origin: laptop, RefreshedAt: at(second)}
 }
 
+// exchange presents one token, and proposes another as its successor.
+func exchange(presented, successor int) *sessionv1.RefreshSession {
+	r := rotation(successor - 1)
+	r.Presented = token(presented)
+	return &sessionv1.RefreshSession{Rotation: r, Origin: laptop}
+}
+
+func exchanged(presented, successor, second int) *sessionv1.SessionRefreshed {
+	r := exchange(presented, successor).GetRotation()
+	return &sessionv1.SessionRefreshed{Rotation: r, Origin: laptop, RefreshedAt: at(second)}
+}
+
 var (
 	laptop = &typev1.Origin{Source: token(1000), DeviceLabel: "laptop"}
 	start  = &sessionv1.StartSession{
@@ -129,8 +141,8 @@ func TestStartRefreshRevoke(t *testing.T) {
 	given(t).WhenCommand(cmd(5, start)).Then(early)
 }
 
-// Presenting the previous token again within ten seconds gives the same response as before. Presenting it later, or
-// presenting an older token, revokes the session.
+// Presenting the previous token again within ten seconds gives the same response as before. Presenting a token whose
+// successor has been used revokes the session.
 func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 	rotated := given(t, started, refreshed(0, 100))
 	rotated.WhenCommand(cmd(100, refresh(0))).ThenNothing()
@@ -140,17 +152,44 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 		t.Errorf("the state does not contain the successor token: %v", s)
 	}
 
-	rotated.WhenCommand(cmd(111, refresh(0))).Then(reuse(111)).WhenCommand(cmd(112, refresh(1))).
-		ThenRejected(session.CodeRevoked)
 	twice := given(t, started, refreshed(0, 100), refreshed(1, 101))
 	twice.WhenCommand(cmd(102, refresh(1))).ThenNothing()
 	revoked := twice.WhenCommand(cmd(102, refresh(0))).Then(reuse(102))
+	revoked.WhenCommand(cmd(103, refresh(2))).ThenRejected(session.CodeRevoked)
 	for _, s := range []*sessionv1.SessionState{revoked.State()} {
 		if s.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_REVOKED || s.GetReason() != session.ReasonReuse ||
 			s.Token != nil || s.TokenCiphertext != nil {
 			t.Errorf("got the state %v, want a session without tokens that was revoked for reuse", s)
 		}
 	}
+}
+
+// A client that has missed the response gets another successor, as long as the first one has not been used.
+func TestLateRetryReplacesTheSuccessor(t *testing.T) {
+	retried := func(t *testing.T) *decidertest.Scenario[*sessionv1.SessionState] {
+		t.Helper()
+		return given(t, started, refreshed(0, 100)).WhenCommand(cmd(111, exchange(0, 2))).Then(exchanged(0, 2, 111))
+	}
+
+	t.Run("the new successor works", func(t *testing.T) {
+		retried(t).WhenCommand(cmd(112, refresh(2))).Then(refreshed(2, 112))
+	})
+	t.Run("the replaced successor ends the session, also within the grace period", func(t *testing.T) {
+		retried(t).WhenCommand(cmd(111, exchange(1, 3))).Then(reuse(111))
+	})
+	t.Run("the grace period begins again", func(t *testing.T) {
+		retried(t).WhenCommand(cmd(121, exchange(0, 3))).ThenNothing()
+	})
+	t.Run("the response to the retry can be lost, too", func(t *testing.T) {
+		retried(t).WhenCommand(cmd(111+3599, exchange(0, 3))).Then(exchanged(0, 3, 111+3599))
+	})
+	t.Run("no retry follows the use of the successor", func(t *testing.T) {
+		retried(t).WhenCommand(cmd(200, refresh(2))).Then(refreshed(2, 200)).
+			WhenCommand(cmd(300, exchange(0, 4))).Then(reuse(300))
+	})
+	t.Run("no retry follows the expiry", func(t *testing.T) {
+		retried(t).WhenCommand(cmd(111+3600, exchange(0, 3))).ThenRejected(session.CodeExpired)
+	})
 }
 
 // Any older token ends the session, however old it is.

@@ -165,24 +165,28 @@ func TestValidate(t *testing.T) {
 		},
 
 		{
-			"session of 24 hours",
-			sampleOf(func(m *sessionv1.StartSession) { m.Lifetime, m.Origin = hours(24), nil }),
+			"session of a year",
+			sampleOf(func(m *sessionv1.StartSession) {
+				m.Lifetime = hours(8760)
+				m.Idle = hours(8760)
+				m.Origin = nil
+			}),
 			nil,
 		},
 		{
 			"session of a second more",
-			sampleOf(func(m *sessionv1.StartSession) { m.Lifetime.Seconds++ }),
-			fieldErrors("lifetime", "must be greater than 0s and at most 86400s"),
+			sampleOf(func(m *sessionv1.StartSession) { m.Lifetime.Seconds = 8760*3600 + 1 }),
+			fieldErrors("lifetime", "must be greater than 0s and at most 31536000s"),
 		},
 		{
 			"session of no time",
 			sampleOf(func(m *sessionv1.StartSession) { m.Lifetime = &durationpb.Duration{} }),
-			fieldErrors("lifetime", "must be greater than 0s and at most 86400s"),
+			fieldErrors("lifetime", "must be greater than 0s and at most 31536000s"),
 		},
 		{
-			"idle for a second more than an hour",
-			sampleOf(func(m *sessionv1.StartSession) { m.Idle.Seconds++ }),
-			fieldErrors("idle", "must be greater than 0s and at most 3600s"),
+			"idle for a second more than a year",
+			sampleOf(func(m *sessionv1.StartSession) { m.Idle.Seconds = 8760*3600 + 1 }),
+			fieldErrors("idle", "must be greater than 0s and at most 31536000s"),
 		},
 		{
 			"session of nobody, without methods or token", sampleOf(func(m *sessionv1.StartSession) {

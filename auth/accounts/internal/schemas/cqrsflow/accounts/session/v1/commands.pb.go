@@ -39,9 +39,9 @@ type StartSession struct {
 	AuthenticatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=authenticated_at,json=authenticatedAt,proto3" json:"authenticated_at,omitempty"`
 	// SHA-256 of the first refresh token.
 	Token []byte `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`
-	// The maximum duration of the session; more than 0, at most 24 h.
+	// The maximum duration of the session; more than 0, at most 365 days.
 	Lifetime *durationpb.Duration `protobuf:"bytes,5,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
-	// The maximum time between refreshes; more than 0, at most 1 h.
+	// The maximum time between refreshes; more than 0, at most 365 days.
 	Idle *durationpb.Duration `protobuf:"bytes,6,opt,name=idle,proto3" json:"idle,omitempty"`
 	// Where the request came from.
 	Origin        *v1.Origin `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`
@@ -192,8 +192,9 @@ func (x *Rotation) GetSuccessorCiphertext() []byte {
 	return nil
 }
 
-// RefreshSession keeps the session alive. The last presented token may be presented again for 10 s. Such a retry
-// changes nothing, and the state contains the encrypted next token. Presenting an older token revokes the session.
+// RefreshSession keeps the session alive. A token may be presented again until its successor has been used. Within 10 s
+// of the exchange, such a retry changes nothing, and the state contains the encrypted successor. A later retry replaces
+// the successor. Presenting a replaced successor or an older token revokes the session.
 type RefreshSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The tokens.
@@ -354,15 +355,15 @@ var File_cqrsflow_accounts_session_v1_commands_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_accounts_session_v1_commands_proto_rawDesc = "" +
 	"\n" +
-	"+cqrsflow/accounts/session/v1/commands.proto\x12\x1ccqrsflow.accounts.session.v1\x1a&cqrsflow/accounts/type/v1/origin.proto\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x97\x04\n" +
+	"+cqrsflow/accounts/session/v1/commands.proto\x12\x1ccqrsflow.accounts.session.v1\x1a&cqrsflow/accounts/type/v1/origin.proto\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x04\n" +
 	"\fStartSession\x12\x87\x01\n" +
 	"\x04user\x18\x01 \x01(\tBs\xbaHp\xba\x01m\n" +
 	"\tstream_id\x126must be 1 to 128 of the characters A-Z a-z 0-9 . _ : -\x1a(this.matches('^[A-Za-z0-9._:-]{1,128}$')R\x04user\x12I\n" +
 	"\amethods\x18\x02 \x03(\tB/\xbaH,\x92\x01)\b\x01\x10\x03\x18\x01\"!r\x1fR\bpasswordR\x04totpR\rrecovery_codeR\amethods\x12M\n" +
 	"\x10authenticated_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xbaH\x03\xc8\x01\x01R\x0fauthenticatedAt\x12\x1d\n" +
-	"\x05token\x18\x04 \x01(\fB\a\xbaH\x04z\x02h R\x05token\x12H\n" +
-	"\blifetime\x18\x05 \x01(\v2\x19.google.protobuf.DurationB\x11\xbaH\x0e\xc8\x01\x01\xaa\x01\b\"\x04\b\x80\xa3\x05*\x00R\blifetime\x12?\n" +
-	"\x04idle\x18\x06 \x01(\v2\x19.google.protobuf.DurationB\x10\xbaH\r\xc8\x01\x01\xaa\x01\a\"\x03\b\x90\x1c*\x00R\x04idle\x129\n" +
+	"\x05token\x18\x04 \x01(\fB\a\xbaH\x04z\x02h R\x05token\x12I\n" +
+	"\blifetime\x18\x05 \x01(\v2\x19.google.protobuf.DurationB\x12\xbaH\x0f\xc8\x01\x01\xaa\x01\t\"\x05\b\x80\xe7\x84\x0f*\x00R\blifetime\x12A\n" +
+	"\x04idle\x18\x06 \x01(\v2\x19.google.protobuf.DurationB\x12\xbaH\x0f\xc8\x01\x01\xaa\x01\t\"\x05\b\x80\xe7\x84\x0f*\x00R\x04idle\x129\n" +
 	"\x06origin\x18\a \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06origin\"\x97\x01\n" +
 	"\bRotation\x12%\n" +
 	"\tpresented\x18\x01 \x01(\fB\a\xbaH\x04z\x02h R\tpresented\x12%\n" +
