@@ -116,6 +116,7 @@ nav:
           - guides/policies.md
           - guides/relations.md
           - guides/gateway.md
+          - guides/existing-service.md
           - guides/personal-data.md
           - guides/personal-data-keys.md
       - Operate:

@@ -1,9 +1,14 @@
 package cqrsflow_test
 
 import (
+	"os"
 	"reflect"
+	"regexp"
+	"slices"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 )
 
@@ -36,6 +41,33 @@ func TestRoutesOfOtherGateways(t *testing.T) {
 
 	if got := lets(t, objects, "shop-cqrsflow-api"); len(got) != 0 {
 		t.Errorf("only %v reach the API", got)
+	}
+}
+
+// The values in the guide mount the secret of a backend in the gateway, and only there.
+func TestSecretOfABackend(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/guides/existing-service.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	values := regexp.MustCompile("(?s)```yaml\n(roles:.*?)```").FindSubmatch(guide)
+	if values == nil {
+		t.Fatal("the guide has no values for the chart")
+	}
+
+	objects := render(t, string(values[1]))
+	for name, want := range map[string]bool{"shop-cqrsflow-gateway": true, "shop-cqrsflow-api": false} {
+		pod := find[appsv1.Deployment](t, objects, name).Spec.Template.Spec
+		hasSecret := slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool {
+			return v.Secret != nil && v.Secret.SecretName == "billing"
+		})
+		isMounted := slices.ContainsFunc(pod.Containers[0].VolumeMounts, func(m corev1.VolumeMount) bool {
+			return m.MountPath == "/etc/billing"
+		})
+		if hasSecret != want || isMounted != want {
+			t.Errorf("%s has the secret: %t, and mounts it: %t; want %t", name, hasSecret, isMounted, want)
+		}
 	}
 }
 

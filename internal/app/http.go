@@ -58,7 +58,7 @@ func openStreams(env *process.Env) (*sse.Streams, error) {
 
 	opts := prometheus.GaugeOpts{
 		Name: "cqrsflow_live_queries",
-		Help: "Open live queries, and other server-sent events through the gateway.",
+		Help: "Open live queries, and other server-sent events and WebSockets through the gateway.",
 	}
 	return streams, env.Register(prometheus.NewGaugeFunc(opts, func() float64 { return float64(streams.Len()) }))
 }

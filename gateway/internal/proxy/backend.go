@@ -23,6 +23,8 @@ type backend struct {
 	// transport sends the requests that may be repeated. freshTransport sends all others, and reuses a connection only
 	// within freshIdleTimeout.
 	transport, freshTransport *http.Transport
+	// routes are the routes that lead to the backend.
+	routes []*route
 }
 
 // newBackend validates the configuration of a backend and creates its transport. Errors wrap event.ErrConfig.
@@ -48,6 +50,9 @@ func newBackend(cfg Backend) (*backend, error) {
 		}
 
 		out.url, _ = url.Parse(text) // parseBaseURL has checked it
+		if cfg.Trusted && out.url.Path != "" {
+			return nil, configError("the address %q must have no path", secret.RedactURL(cfg.URL))
+		}
 	}
 
 	out.transport = &http.Transport{
@@ -76,6 +81,24 @@ func newBackend(cfg Backend) (*backend, error) {
 // arrived (RFC 9112, 9.5). Node.js closes idle connections after 5 s and gunicorn after 2 s, and most servers accept no
 // setting below 1 s. A busy route still reuses its connections.
 const freshIdleTimeout = 250 * time.Millisecond
+
+// addRoute records a route to the backend. It returns an error if the two contradict each other.
+func (b *backend) addRoute(rt *route) error {
+	_, setsAuthorization := b.Headers["Authorization"]
+	switch {
+	case b.StripPrefix != "" && !hasPathPrefix(rt.Path, b.StripPrefix):
+		return fmt.Errorf("the route %s must begin with %s, the strip_prefix of the backend %s",
+			rt.Path, b.StripPrefix, b.Name)
+	case rt.ForwardToken && setsAuthorization:
+		return fmt.Errorf("the route %s has forward_token, but header_files of the backend %s also sets Authorization",
+			rt.Path, b.Name)
+	case rt.WebSocket && (b.Trusted || b.Handler != nil):
+		return fmt.Errorf("the route %s has websocket, but the backend %s serves no WebSockets", rt.Path, b.Name)
+	}
+
+	b.routes = append(b.routes, rt)
+	return nil
+}
 
 // maxResponseHeaderBytes limits the header of a backend's response.
 const maxResponseHeaderBytes = 64 << 10

@@ -344,16 +344,20 @@ func readKeyring(path string) (*signature.Keyring, error) {
 func parseBaseURL(s string) (string, error) {
 	u, err := url.Parse(s)
 	if err != nil || !isBaseURL(u) {
-		return "", errors.New("must be a base URL such as http://10.0.0.7:8080, without a path")
+		return "", errors.New("must be a base URL such as http://10.0.0.7:8080 or http://billing/api")
+	}
+
+	if _, err := parsePrefix(u.EscapedPath()); err != nil {
+		return "", errors.New("must be a base URL whose path has no special characters, such as http://billing/api")
 	}
 
 	return strings.TrimSuffix(s, "/"), nil
 }
 
-// isBaseURL reports whether u is an HTTP URL with only a scheme and a host.
+// isBaseURL reports whether u is an HTTP URL with only a scheme, a host and an optional path.
 func isBaseURL(u *url.URL) bool {
 	isHTTP := u.Scheme == "http" || u.Scheme == "https"
-	hasExtras := u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != ""
+	hasExtras := u.User != nil || u.RawQuery != "" || u.Fragment != ""
 	return isHTTP && u.Host != "" && !hasExtras
 }
 

@@ -76,6 +76,8 @@ func (f *fileParser) backend(key, n *yaml.Node) {
 	parsed := Backend{Name: key.Value}
 	f.fields(n, "the backend "+key.Value, map[string]func(*yaml.Node){
 		"address":       scalarReader(f, &parsed.URL, "address", parseBaseURL),
+		"strip_prefix":  scalarReader(f, &parsed.StripPrefix, "strip_prefix", parsePrefix),
+		"header_files":  func(n *yaml.Node) { parsed.Headers = f.headerFiles(n) },
 		"keys_file":     scalarReader(f, &parsed.Keys, "keys_file", readKeyring),
 		"max_in_flight": scalarReader(f, &parsed.MaxInFlight, "max_in_flight", parseIntBetween(1, maxBackendInFlight)),
 	})
@@ -123,6 +125,8 @@ func (f *fileParser) route(n *yaml.Node) {
 		"batch":         scalarReader(f, &rt.Batch, "batch", parseBool),
 		"encoded_slash": scalarReader(f, &rt.EncodedSlash, "encoded_slash", parseBool),
 		"pages":         scalarReader(f, &rt.Pages, "pages", parseBool),
+		"forward_token": scalarReader(f, &rt.ForwardToken, "forward_token", parseBool),
+		"websocket":     scalarReader(f, &rt.WebSocket, "websocket", parseBool),
 		"limits": func(n *yaml.Node) {
 			f.list(n, "limits", func(n *yaml.Node) {
 				routeLimit, ok := f.limits[n.Value]
@@ -204,6 +208,13 @@ func (rt *Route) check() error {
 		return fmt.Errorf("the route %s is open, so it cannot have roles", rt.Path)
 	case rt.Timeout < 0 || rt.MaxBody < 0:
 		return fmt.Errorf("the route %s has a timeout or a max_body below 0", rt.Path)
+	case rt.Parts != nil && (rt.WebSocket || rt.ForwardToken):
+		return fmt.Errorf("the route %s has parts, so it cannot have websocket or forward_token", rt.Path)
+	case rt.WebSocket && !slices.Contains(rt.Methods, http.MethodGet):
+		return fmt.Errorf("the route %s has websocket, so it needs the method GET", rt.Path)
+	case rt.WebSocket && rt.Public:
+		return fmt.Errorf("the route %s has websocket, which needs the origin check: use auth: open instead of public",
+			rt.Path)
 	case rt.Parts != nil:
 		return rt.composite().Check()
 	}

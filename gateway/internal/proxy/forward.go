@@ -74,6 +74,7 @@ func (g *Gateway) newReverseProxy(rt *route) *httputil.ReverseProxy {
 			pr.Out.URL.Scheme = rt.backend.url.Scheme
 			pr.Out.URL.Host = rt.backend.url.Host
 			pr.Out.URL.RawQuery = pr.In.URL.RawQuery // unchanged, because only the backend interprets it
+			rt.backend.rewritePath(pr.Out.URL)
 			g.setOutboundHeaders(callOf(pr.In.Context()), pr.Out)
 		},
 		ModifyResponse: rt.filterResponse,
@@ -93,29 +94,51 @@ func (g *Gateway) setOutboundHeaders(call *call, out *http.Request) {
 	header := out.Header
 	header.Del("Connection")
 	header.Del("Upgrade")
+	if call.handshake != nil {
+		call.handshake.setHeaders(header)
+	}
+
 	if call.source.IsValid() {
 		header.Set("X-Forwarded-For", call.source.String())
 	}
 
 	call.forwarded.SetHeaders(header)
+	if call.route.backend.StripPrefix != "" {
+		header.Set("X-Forwarded-Prefix", call.mount().publicPrefix)
+	}
 
 	// An untrusted backend must not receive credentials with which it could act as the caller.
 	if !call.route.backend.Trusted {
-		header.Del("Authorization")
-		cookies := call.r.Cookies()
-		header.Del("Cookie")
-		for _, cookie := range cookies {
-			if !strings.HasPrefix(cookie.Name, cookiePrefix) {
-				out.AddCookie(cookie)
-			}
+		if !call.route.ForwardToken {
+			header.Del("Authorization")
 		}
+
+		removeOwnCookies(header)
 	}
 
+	call.route.backend.setSecretHeaders(header)
 	g.signRequest(call, out)
 }
 
 // cookiePrefix is the name prefix of cqrsflow's cookies. The console's cookie contains the user's tokens.
 const cookiePrefix = "__Host-cqrsflow-"
+
+// removeOwnCookies removes cqrsflow's cookies from a request. It does not use http.Request.Cookies, which would drop
+// other cookies that browsers and most frameworks accept, such as those with JSON as their value.
+func removeOwnCookies(header http.Header) {
+	var kept []string
+	for cookie := range strings.SplitSeq(strings.Join(header["Cookie"], ";"), ";") {
+		cookie = strings.TrimSpace(cookie)
+		if cookie != "" && !strings.Contains(cookie, cookiePrefix) {
+			kept = append(kept, cookie)
+		}
+	}
+
+	header.Del("Cookie")
+	if len(kept) > 0 {
+		header.Set("Cookie", strings.Join(kept, "; "))
+	}
+}
 
 // filterResponse rejects the error pages of proxies in front of cqrsflow's roles, and removes headers that the gateway
 // sets itself.
@@ -124,8 +147,9 @@ func (rt *route) filterResponse(resp *http.Response) error {
 		return errForeignResponse
 	}
 
+	call := callOf(resp.Request.Context())
 	if resp.Header["Content-Type"] == nil { // Otherwise net/http would guess a type, which could be text/html.
-		callOf(resp.Request.Context()).w.Header()["Content-Type"] = nil
+		call.w.Header()["Content-Type"] = nil
 	}
 
 	gatewayHeaders := []string{"Cqrs-Trace-Id", "X-Request-Id", "X-Content-Type-Options", "Strict-Transport-Security"}
@@ -137,6 +161,12 @@ func (rt *route) filterResponse(resp *http.Response) error {
 		resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], func(c string) bool {
 			return strings.HasPrefix(c, cookiePrefix)
 		})
+		rt.backend.removeSecretHeaders(resp.Header)
+		call.mount().rewriteResponse(resp.Header)
+	}
+
+	if resp.StatusCode == http.StatusSwitchingProtocols {
+		return call.acceptUpgrade(resp.Header)
 	}
 
 	return nil

@@ -31,7 +31,7 @@ type Config struct {
 	Unguarded bool
 	// Limiter counts requests. If it is nil, there are no limits.
 	Limiter *limit.Limiter
-	// Streams limits and checks server-sent events. If it is nil, the default limits of package sse apply.
+	// Streams limits and checks server-sent events and WebSockets. If it is nil, the defaults of package sse apply.
 	Streams *sse.Streams
 	// Proxies are the trusted proxies in front of the gateway.
 	Proxies httpserver.Proxies
@@ -55,7 +55,7 @@ type Response struct {
 	// Method is the request's method, or "other" for an unusual method.
 	Method string
 	Status int
-	// Took is the duration of the request. For server-sent events, it is the time until the stream began.
+	// Took is the duration of the request. For server-sent events and WebSockets, it is the time until they began.
 	Took time.Duration
 }
 
@@ -121,6 +121,10 @@ func (g *Gateway) add(cfg Route) error {
 	case rt.backend == nil:
 		return fmt.Errorf("%w: %s: the route %s has the backend %q, which is not configured",
 			event.ErrConfig, cfg.source, cfg.Path, cfg.Backend)
+	}
+
+	if err := rt.backend.addRoute(rt); err != nil {
+		return fmt.Errorf("%w: %s: %w", event.ErrConfig, cfg.source, err)
 	}
 
 	if rt.backend.Handler == nil {

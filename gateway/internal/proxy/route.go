@@ -6,6 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
@@ -13,7 +14,8 @@ import (
 type Route struct {
 	// Methods are the HTTP methods of the route. GET includes HEAD.
 	Methods []string
-	// Path can have variables: {name} matches one segment. A final {name...} matches all remaining segments.
+	// Path can have variables: {name} matches one segment. A final {name...} matches all remaining segments. A
+	// trailing slash is significant: /orders and /orders/ are different paths.
 	Path string
 	// Backend is the name of the backend that handles the requests.
 	Backend string
@@ -48,6 +50,12 @@ type Route struct {
 	Batch bool
 	// EncodedSlash allows %2F inside a segment.
 	EncodedSlash bool
+	// ForwardToken passes the Authorization header on to a backend that is not Trusted, which can then act as the
+	// caller until the token expires.
+	ForwardToken bool
+	// WebSocket allows GET requests to open a WebSocket (RFC 6455) to a backend on another host. Timeout then only
+	// limits the handshake. The connection counts against the limits of Config.Streams.
+	WebSocket bool
 
 	// Pages means that the backend serves people in browsers, who are identified by a cookie. The gateway's errors are
 	// pages, too. Mutating requests from other sites are rejected, even from the sites in Config.Origins.
@@ -78,8 +86,14 @@ type Backend struct {
 	Name string
 	// Handler handles the requests in this process. Set either Handler or URL.
 	Handler http.Handler
-	// URL is the base URL of a server on another host, such as http://10.0.0.7:8080.
+	// URL is the base URL of a server on another host, such as http://10.0.0.7:8080. If it has a path, that path is put
+	// in front of the path of each request.
 	URL string
+	// StripPrefix, such as /billing, is removed from the path of each request to URL. The paths of all routes to the
+	// backend must begin with it. Optional.
+	StripPrefix string
+	// Headers are set in each request to URL, by their canonical names. They replace the client's headers. Optional.
+	Headers map[string]secret.Text
 	// Keys sign the caller and the source address of a request to a server on another host. If Keys is nil, the server
 	// does not learn who the caller is. The keys can sign for any principal, so each external backend needs separate
 	// keys.

@@ -44,7 +44,7 @@ func (rt *route) parse() ([]string, error) {
 	for i, segment := range segments {
 		name, isVariable := strings.CutPrefix(segment, "{")
 		switch {
-		case segment == "" && len(segments) > 1:
+		case segment == "" && i != len(segments)-1: // the last segment is empty if the path ends in a slash
 			return nil, fmt.Errorf("the path %q has an empty segment", rt.Path)
 		case !isVariable && (strings.ContainsAny(segment, "{}%?#") || ambiguous(segment)):
 			return nil, fmt.Errorf("the segment %q of the path %q must be plain text or a name in braces",

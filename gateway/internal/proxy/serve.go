@@ -45,7 +45,9 @@ type call struct {
 	cancel context.CancelFunc
 	// slot is the request's share of the backend's concurrency limit.
 	slot *slot
-	// wantsStream is true for a request for server-sent events. streamBegan is when the stream began.
+	// handshake is nil unless the request is for a WebSocket.
+	handshake *handshake
+	// wantsStream is true for a request for server-sent events or a WebSocket. streamBegan is when the stream began.
 	wantsStream bool
 	streamBegan time.Time
 	// code is the code of the gateway's own problem, and err its cause. They are for the log.
@@ -62,17 +64,18 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	call := &call{
-		w:           &httpserver.ResponseRecorder{ResponseWriter: w},
-		conn:        w,
-		r:           r,
-		trace:       httpserver.TraceOf(r.Header),
-		source:      g.cfg.Proxies.SourceOf(r),
-		forwarded:   g.forwardedOf(r),
-		began:       time.Now(),
-		wantsStream: sse.Requested(r),
+		w:         &httpserver.ResponseRecorder{ResponseWriter: w},
+		conn:      w,
+		r:         r,
+		trace:     httpserver.TraceOf(r.Header),
+		source:    g.cfg.Proxies.SourceOf(r),
+		forwarded: g.forwardedOf(r),
+		began:     time.Now(),
+		handshake: takeHandshake(r),
 	}
 	call.w.Filter = call.finishResponseHeader
 	r.Host = call.forwarded.Host // for the origin check, and for backends in this process
+	call.wantsStream = call.handshake != nil || sse.Requested(r)
 	call.span = call.trace.Begin(g.cfg.Tracer, r, "gateway")
 	header := call.w.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -178,6 +181,14 @@ func (g *Gateway) admit(call *call, w http.ResponseWriter) error {
 		return httpserver.Malformed("The path must not contain an encoded slash.")
 	}
 
+	if err := call.route.checkLookalikes(call.r.Method, segments); err != nil {
+		return err
+	}
+
+	if err := call.checkHandshake(); err != nil {
+		return err
+	}
+
 	if err := g.checkOrigin(call); err != nil {
 		return httpserver.CrossOrigin().Because(err)
 	}
@@ -204,13 +215,20 @@ func (g *Gateway) admit(call *call, w http.ResponseWriter) error {
 
 // checkOrigin returns an error if a page of an untrusted site sends a request that could change something.
 func (g *Gateway) checkOrigin(call *call) error {
+	r := call.r
+	// The checks admit every GET request. But a WebSocket can change data, and browsers do not apply CORS to it.
+	if call.handshake != nil {
+		r = new(*r)
+		r.Method = http.MethodPost
+	}
+
 	switch {
 	case call.route.Public:
 		return nil
 	case call.route.Pages:
-		return g.sameOrigin.Check(call.r)
+		return g.sameOrigin.Check(r)
 	default:
-		return g.origins.Sites.Check(call.r)
+		return g.origins.Sites.Check(r)
 	}
 }
 

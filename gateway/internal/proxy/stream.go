@@ -10,9 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
-// serveStream forwards a request for server-sent events, within the limits of Config.Streams. Once the backend responds
-// with a stream, the route's timeout and the backend's concurrency limit no longer apply. The original request is a
-// copy from before the gateway changed its header.
+// serveStream forwards a request for server-sent events or a WebSocket, within the limits of Config.Streams. Once the
+// backend responds with a stream, the route's timeout and the backend's concurrency limit no longer apply. The original
+// request is a copy from before the gateway changed its header.
 func (g *Gateway) serveStream(call *call, w http.ResponseWriter, original *http.Request) {
 	if call.route.Parts != nil {
 		g.fail(call, w, httpserver.NewProblem(http.StatusNotAcceptable, "not_acceptable", "Not acceptable",
@@ -37,6 +37,9 @@ func (g *Gateway) serveStream(call *call, w http.ResponseWriter, original *http.
 			timer.Stop()
 			call.slot.release()
 			call.streamBegan = time.Now()
+			if call.handshake != nil { // ReverseProxy writes this status directly to the connection
+				call.w.Status = http.StatusSwitchingProtocols
+			}
 		},
 	}
 	if call.caller.Kind != principal.Anonymous {

@@ -1,0 +1,88 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+// headerFiles reads the "header_files" map of a backend, and the files that it names. Its errors do not quote the
+// values of the map, because someone may have written the secret in place of its file.
+func (f *fileParser) headerFiles(n *yaml.Node) map[string]secret.Text {
+	headers := map[string]secret.Text{}
+	f.eachEntry(n, "header_files", func(key, file *yaml.Node) {
+		name := http.CanonicalHeaderKey(key.Value)
+		if !httpguts.ValidHeaderFieldName(name) {
+			f.errorf(key, "each key of header_files must be the name of a header, such as X-Api-Key")
+			return
+		}
+		if _, repeated := headers[name]; repeated || isReservedHeader(name) {
+			f.errorf(key, "header_files cannot set the header %s, because it is already set", name)
+			return
+		}
+
+		value, err := readHeaderValue(file.Value)
+		if err != nil {
+			f.errorf(file, "the header %s needs the path of a file that contains its value: %v", name, err)
+		}
+
+		headers[name] = value
+	})
+	return headers
+}
+
+// isReservedHeader reports whether HTTP or the gateway determines the value of a request header.
+func isReservedHeader(name string) bool {
+	reserved := []string{"Host", "Content-Length", "Transfer-Encoding", "Te", "Trailer", "Idempotency-Key"}
+	return slices.Contains(reserved, name) || strings.HasPrefix(name, "Sec-Websocket-") || !webhookHeader(name)
+}
+
+// readHeaderValue returns the content of a file without surrounding white space. Its errors quote neither the path nor
+// the content.
+func readHeaderValue(path string) (secret.Text, error) {
+	content, err := os.ReadFile(path)
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		err = pathErr.Err
+	}
+	if err != nil {
+		return secret.Text{}, fmt.Errorf("the file cannot be read: %w", err)
+	}
+
+	value := strings.TrimSpace(string(content))
+	if value == "" || !httpguts.ValidHeaderFieldValue(value) {
+		return secret.Text{}, errors.New("the file must contain one line of text")
+	}
+
+	return secret.Of(value), nil
+}
+
+// setSecretHeaders adds Backend.Headers to a request. They replace the client's headers, including those that differ
+// only in dashes and underscores, which some servers do not distinguish.
+func (b *backend) setSecretHeaders(header http.Header) {
+	withDashes := func(name string) string { return strings.ReplaceAll(name, "_", "-") }
+	for name, value := range b.Headers {
+		for sent := range header {
+			if strings.EqualFold(withDashes(sent), withDashes(name)) {
+				delete(header, sent)
+			}
+		}
+
+		header.Set(name, value.Reveal())
+	}
+}
+
+// removeSecretHeaders removes Backend.Headers from a response, in case the backend echoes them.
+func (b *backend) removeSecretHeaders(header http.Header) {
+	for name := range b.Headers {
+		header.Del(name)
+	}
+}
