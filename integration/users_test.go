@@ -7,8 +7,11 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
@@ -37,7 +40,36 @@ func TestUserOnDev(t *testing.T) {
 		},
 	}
 	w.all()
+	checkSharedAddress(t, g.API, w.ada.Outbox)
 	d.Stop(t)
+}
+
+// checkSharedAddress sends, through the gateway, what a device with an old password sends in two minutes. Then it tries
+// accounts until the address is delayed. A colleague with a known browser must still be able to log in.
+func checkSharedAddress(t *testing.T, api, outbox string) {
+	colleague := &harness.User{Email: "bob@example.org", Password: ownPassword, Name: "Bob", API: api, Outbox: outbox}
+	colleague.Register(t)
+	first := colleague.Must(t, 200, post, "/v1/auth/login", colleague.Credentials(), nil)
+	cookie, _, _ := strings.Cut(first.Header.Get("Set-Cookie"), ";")
+
+	device := harness.User{API: api}
+	guess := func(email string) harness.Response {
+		return device.Request(t, post, "/v1/auth/login", harness.Object{"email": email, "password": wrongPassword})
+	}
+	for range 120 {
+		require.Contains(t, []string{"invalid_credentials", "too_many_attempts"}, guess("stale@example.org").Code())
+	}
+
+	for i := 0; guess(fmt.Sprintf("victim-%d@example.org", i)).Code() != "too_many_attempts"; i++ {
+		require.Less(t, i, 30, "the address is not delayed")
+	}
+
+	body, err := json.Marshal(colleague.Credentials())
+	require.NoError(t, err)
+	login, err := harness.Request(t.Context(), post, api+"/v1/auth/login", string(body), "Cookie: "+cookie)
+	require.NoError(t, err)
+	require.Equal(t, 200, login.Status, login.String())
+	require.Contains(t, login.Header.Get("RateLimit-Policy"), "guesses")
 }
 
 // userJourney takes a user from the registration to the erasure.

@@ -84,7 +84,8 @@ func TestCommandsOnOneRowWait(t *testing.T) {
 	errs := make([]error, 40)
 	for i := range errs {
 		all.Go(func() {
-			_, errs[i] = s.Sources.Do(t.Context(), "source", &sourcev1.BeginAttempt{Attempt: fmt.Sprint("a-", i)})
+			begin := &sourcev1.BeginAttempt{Attempt: fmt.Sprint("a-", i), Target: fmt.Appendf(nil, "%32d", i)}
+			_, errs[i] = s.Sources.Do(t.Context(), "source", begin)
 		})
 	}
 
@@ -102,7 +103,7 @@ func TestCommandsOnOneRowWait(t *testing.T) {
 	row, err := s.Sources.Get(t.Context(), "source")
 	require.NoError(t, err)
 	assert.EqualValues(t, begun, row.Version)
-	assert.Len(t, row.State.GetOpen(), begun)
+	assert.Len(t, row.State.GetAttempts(), begun)
 	assert.NotZero(t, begun, "attempts that have begun")
 	assert.NotEqual(t, len(errs), begun, "attempts that have begun")
 }
@@ -274,7 +275,7 @@ func TestPruneDeletesOldRows(t *testing.T) {
 	must(t, err)
 	_, err = s.Sessions.Do(t.Context(), "s-1", start("u-1"))
 	must(t, err)
-	_, err = s.Sources.Do(t.Context(), "source", &sourcev1.BeginAttempt{Attempt: "a"})
+	_, err = s.Sources.Do(t.Context(), "source", &sourcev1.BeginAttempt{Attempt: "a", Target: make([]byte, 32)})
 	must(t, err)
 	count := func() (n int) {
 		must(t, pool.QueryRow(t.Context(),

@@ -1,12 +1,10 @@
 package identity
 
 import (
-	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
-	"slices"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
@@ -58,13 +56,6 @@ func (s *Service) attemptTable(a account) *accountdb.Table[*userv1.UserState] {
 	}
 
 	return &s.cfg.Accounts.Unknown
-}
-
-// isKnownDevice reports whether the user has logged in from the device before.
-func isKnownDevice(u *userv1.UserState, device []byte) bool {
-	return len(device) > 0 && slices.ContainsFunc(u.GetDevices(), func(d *userv1.Device) bool {
-		return bytes.Equal(d.GetDevice(), device)
-	})
 }
 
 // effectiveRoles returns the roles that apply in a session. If any of the user's roles requires a second factor and the

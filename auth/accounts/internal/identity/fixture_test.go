@@ -346,13 +346,17 @@ func (f *fixture) do(id string, body proto.Message) {
 	must(f.t, err)
 }
 
-// user waits for all background tasks, and then returns the state of a user.
-func (f *fixture) user(id string) *userv1.UserState {
-	f.t.Helper()
+// settle waits for the tasks that follow the responses so far.
+func (f *fixture) settle() {
 	for _, s := range f.services {
 		s.Wait()
 	}
+}
 
+// user waits for all background tasks, and then returns the state of a user.
+func (f *fixture) user(id string) *userv1.UserState {
+	f.t.Helper()
+	f.settle()
 	row, err := f.accounts.Users.Get(f.t.Context(), id)
 	must(f.t, err)
 	return row.State

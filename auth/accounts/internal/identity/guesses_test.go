@@ -128,13 +128,15 @@ func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	c.login(ada, goodPassword).expect(200, "")
 }
 
-// Attempts from the owner's device are not delayed, but after 100 failures nobody can guess any more.
+// Attempts from a known device are not delayed, but only ten may fail. So a stolen cookie does not lock the owner out.
 func TestParallelGuessesFromAKnownDevice(t *testing.T) {
 	var verified atomic.Int64
 	f, c, id := newLoggedInFixture(t, twoInstances(&verified))
+	other := f.client()
+	other.login(ada, goodPassword).expect(200, "")
 	n := guesses(500)
-	if len(f.user(id).GetDevices()) != 1 {
-		t.Fatal("the device is not known")
+	if len(f.user(id).GetDevices()) != 2 {
+		t.Fatal("the devices are not known")
 	}
 
 	verified.Store(0)
@@ -143,11 +145,8 @@ func TestParallelGuessesFromAKnownDevice(t *testing.T) {
 		return guesser.login(ada, otherPassword)
 	})
 	guard := f.user(id).GetPassword()
-	f.checkGuesses(responses, n, user.Attempts.Ceiling, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
-	f.advance(time.Hour) // open attempts have expired by then, and count
-	if int(guard.GetFailures())+len(guard.GetOpen()) == user.Attempts.Ceiling {
-		c.login(ada, goodPassword).expect(429, "too_many_attempts")
-	}
+	f.checkGuesses(responses, n, user.MaxDeviceFailures, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
+	other.login(ada, goodPassword).expect(200, "")
 }
 
 // One address that makes a single guess at each of many accounts, existing or not, is stopped at its own limit. No
@@ -166,8 +165,7 @@ func TestParallelGuessesFromOneSource(t *testing.T) {
 	name, _, _ := strings.Cut(log[strings.LastIndex(log, `"source":"`)+len(`"source":"`):], `"`)
 	row, err := f.accounts.Sources.Get(t.Context(), name)
 	must(t, err)
-	f.checkGuesses(responses, n, source.Attempts.DelayAfter, verified.Load(), row.State.GetFailures(),
-		len(row.State.GetOpen()))
+	f.checkGuesses(responses, n, source.Attempts.DelayAfter, verified.Load(), int32(len(row.State.GetAttempts())), 0)
 	c.login(ada, goodPassword).expect(200, "")
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"net/http"
 
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
 	typev1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
@@ -45,7 +46,7 @@ func (s *Service) attemptPassword(c *call, email string, plain secret.Text) (*at
 	// Known devices wait in a separate queue (a lane), so that an attack from other devices does not delay them.
 	lane := password.UnknownDevice
 	origin := s.origin(c)
-	if isKnownDevice(acct.state, origin.GetDevice()) {
+	if user.IsKnownDevice(acct.state, origin.GetDevice()) {
 		lane = password.KnownDevice
 	}
 

@@ -15,7 +15,7 @@ import (
 )
 
 // deviceCookie is the name of the cookie that identifies a device that has logged in before. Logins from such a device
-// are not delayed when an attacker's attempts on the account have failed.
+// are not delayed by the failures of other clients, neither at the same account nor at the same network address.
 const deviceCookie = "__Host-cqrsflow-device"
 
 // deviceTokenBytes is the length of the random token in the cookie.
@@ -29,7 +29,7 @@ const deviceCookieLifetime = 400 * 24 * time.Hour
 // belongs to one customer of a provider.
 func (s *Service) origin(c *call) *typev1.Origin {
 	origin := &typev1.Origin{
-		Source:      s.pseudonym("source " + httpserver.Network(c.source).String()),
+		Source:      s.sourcePseudonym(httpserver.Network(c.source).String()),
 		DeviceLabel: deviceLabel(c.r.UserAgent()),
 	}
 	if cookie, err := c.r.Cookie(deviceCookie); err == nil {
@@ -69,23 +69,11 @@ func deviceLabel(agent string) string {
 // rememberDevice records the device that has just logged in, and sets or renews its cookie. The state argument is the
 // user's state at the beginning of the attempt.
 func (s *Service) rememberDevice(c *call, user string, state *userv1.UserState, origin *typev1.Origin) {
-	device := origin.GetDevice()
-	if cookie, err := c.r.Cookie(deviceCookie); err == nil && device != nil {
-		setDeviceCookie(c.w, cookie.Value)
-	}
-
+	device := ensureDeviceCookie(c, origin)
 	for _, known := range state.GetDevices() {
 		if string(known.GetDevice()) == string(device) && known.GetLabel() == origin.GetDeviceLabel() {
 			return
 		}
-	}
-
-	if device == nil {
-		var token [deviceTokenBytes]byte
-		_, _ = rand.Read(token[:]) // never fails
-		sum := sha256.Sum256(token[:])
-		device = sum[:]
-		setDeviceCookie(c.w, base64.RawURLEncoding.EncodeToString(token[:]))
 	}
 
 	s.runLater("remember a device", func(ctx context.Context) error {
@@ -95,6 +83,21 @@ func (s *Service) rememberDevice(c *call, user string, state *userv1.UserState, 
 		})
 		return err
 	})
+}
+
+// ensureDeviceCookie renews the device's cookie, or sets a new one if the request has none. It returns the hash of the
+// cookie's token.
+func ensureDeviceCookie(c *call, origin *typev1.Origin) []byte {
+	if cookie, err := c.r.Cookie(deviceCookie); err == nil && origin.GetDevice() != nil {
+		setDeviceCookie(c.w, cookie.Value)
+		return origin.GetDevice()
+	}
+
+	var token [deviceTokenBytes]byte
+	_, _ = rand.Read(token[:]) // never fails
+	setDeviceCookie(c.w, base64.RawURLEncoding.EncodeToString(token[:]))
+	sum := sha256.Sum256(token[:])
+	return sum[:]
 }
 
 func setDeviceCookie(w http.ResponseWriter, token string) {

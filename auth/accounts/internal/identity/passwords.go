@@ -70,11 +70,8 @@ func (s *Service) changePassword(c *call) error {
 		return err
 	}
 
-	attempt.log(succeeded)
-	s.cfg.OnAttempt(attempt.factor, succeeded)
-	s.runLater("complete an attempt at its source", func(ctx context.Context) error {
-		return attempt.endAtSource(ctx, succeeded)
-	})
+	attempt.report(succeeded)
+	attempt.clearAtSources()
 	s.logCredentialChange(c, "password_changed")
 	s.notifyOwner(c.caller.user, mail.PasswordChanged)
 	return c.writeNoContent()
@@ -202,6 +199,13 @@ func (s *Service) confirmReset(c *call) error {
 		return publicRejections["token_invalid"]
 	case err != nil:
 		return err
+	}
+
+	// The reset has removed all known devices, and some of them may now repeat the old password. Their failures would
+	// keep the owner from logging in, so this device becomes known before the response.
+	remember := &userv1.RememberDevice{Device: ensureDeviceCookie(c, origin), Label: origin.GetDeviceLabel()}
+	if _, err := s.cfg.Accounts.Users.Do(c.ctx, token.user, remember); err != nil {
+		s.cfg.Logger.Warn("the device of a password reset was not remembered", "error", err)
 	}
 
 	s.cfg.Logger.Info("credentials changed", "what", "password_reset", "user", token.user)

@@ -1,8 +1,7 @@
 package source
 
 import (
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
+	"slices"
 
 	sourcev1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
@@ -10,43 +9,36 @@ import (
 
 // eventHandlers apply the events.
 var eventHandlers = []decider.Option{
-	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptBegun) {
-		s.Open = append(s.Open, &sourcev1.OpenAttempt{Attempt: e.GetAttempt(), ExpiresAt: e.GetExpiresAt()})
-		s.CountedAt = e.GetBegunAt()
+	decider.Apply(countAttempt),
+	decider.Apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptWithdrawn) {
+		s.Attempts = slices.DeleteFunc(s.Attempts, hasID(e.GetAttempt()))
 	}),
-	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptFailed) {
-		closeAttempt(s, e.GetAttempt())
-		s.Failures++
-		s.CountedAt = e.GetFailedAt()
+	decider.Apply(func(s *sourcev1.SourceState, e *sourcev1.FailuresCleared) {
+		s.Attempts = slices.DeleteFunc(s.Attempts, hasTarget(e.GetTarget()))
 	}),
-	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptWithdrawn) { closeAttempt(s, e.GetAttempt()) }),
-	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptExpired) {
-		// The attempt has counted as a failure since it began, so its expiry does not start another delay.
-		closeAttempt(s, e.GetAttempt())
-		s.Failures++
+	decider.Apply(func(s *sourcev1.SourceState, e *sourcev1.FailuresExpired) {
+		s.Attempts = slices.DeleteFunc(s.Attempts, countedBy(e.GetCutoff().AsTime()))
 	}),
-	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptSucceeded) {
-		closeAttempt(s, e.GetAttempt())
-		s.Failures = 0
-	}),
-	apply(func(s *sourcev1.SourceState, _ *sourcev1.FailuresForgotten) { s.Failures = 0 }),
 }
 
-// apply registers the handler of an event. After the handler has run, it updates the time at which the next attempt may
-// begin.
-func apply[E proto.Message](f func(*sourcev1.SourceState, E)) decider.Option {
-	return decider.Apply(func(s *sourcev1.SourceState, e E) {
-		f(s, e)
-		s.RetryAt = nil
-		if wait := Attempts.Delay(failureCount(s)); wait > 0 && s.CountedAt != nil {
-			s.RetryAt = timestamppb.New(s.CountedAt.AsTime().Add(wait))
+// countAttempt adds an attempt. If its target already has MaxFailuresPerTarget failures, it renews the oldest of them
+// instead, so that the source's delay still applies to the next attempt.
+func countAttempt(s *sourcev1.SourceState, e *sourcev1.AttemptBegun) {
+	attempt := &sourcev1.Attempt{Attempt: e.GetAttempt(), Target: e.GetTarget(), CountedAt: e.GetBegunAt()}
+	isSameTarget := hasTarget(e.GetTarget())
+	var earlier []int
+	for i, other := range s.Attempts {
+		if isSameTarget(other) {
+			earlier = append(earlier, i)
 		}
-	})
-}
-
-// closeAttempt removes an attempt from the list of open attempts.
-func closeAttempt(s *sourcev1.SourceState, attempt string) {
-	if i := openAttemptIndex(s, attempt); i >= 0 {
-		s.Open = append(s.Open[:i], s.Open[i+1:]...)
 	}
+
+	if len(earlier) >= MaxFailuresPerTarget {
+		oldest := earlier[0]
+		// The failure keeps its ID, because withdrawing the new attempt must not remove it.
+		attempt.Attempt = s.Attempts[oldest].GetAttempt()
+		s.Attempts = slices.Delete(s.Attempts, oldest, oldest+1)
+	}
+
+	s.Attempts = append(s.Attempts, attempt)
 }

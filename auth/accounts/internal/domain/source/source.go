@@ -8,29 +8,31 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 )
 
-// FailureRetention is the time after the last attempt at which earlier failures stop counting, because network
-// addresses are reassigned.
-const FailureRetention = 24 * time.Hour
+const (
+	// FailureRetention is how long a failure counts.
+	FailureRetention = 24 * time.Hour
+	// MaxFailuresPerTarget is the number of failures that count for one target. The account itself delays further
+	// attempts. Without this limit, one device that repeats an old password would block everyone at its address.
+	MaxFailuresPerTarget = 4
+)
 
-// Attempts defines how failures slow a source down. It never blocks a source permanently, because many users may share
-// an address.
+// Attempts defines how failures slow down an IPv4 address or an IPv6 /64. It never blocks a source permanently, because
+// many users may share an address.
 var Attempts = throttle.Policy{DelayAfter: 20, InitialDelay: time.Second, MaxDelay: 15 * time.Minute}
 
-// Codes of rejections, with the commands that they reject. They are part of the API, and their meaning never changes.
-const (
-	// CodeTooManyAttempts: the source must wait before its next attempt (BeginAttempt).
-	CodeTooManyAttempts = throttle.CodeTooManyAttempts
-	// CodeAttemptExists: an attempt with that ID is open (BeginAttempt).
-	CodeAttemptExists = "attempt_already_exists"
-	// CodeAttemptNotFound: no attempt with that ID is open (CompleteAttempt).
-	CodeAttemptNotFound = "attempt_not_found"
-	// CodeAttemptExpired: the attempt took longer than 60 s (CompleteAttempt).
-	CodeAttemptExpired = "attempt_expired"
-)
+// SiteAttempts defines how failures slow down an IPv6 /48. One attacker can own all of its 65,536 /64 networks (RFC
+// 6177), but they can also belong to different customers of a provider. So the delays begin after more failures than a
+// single /64 can cause within FailureRetention.
+var SiteAttempts = throttle.Policy{DelayAfter: 200, InitialDelay: time.Second, MaxDelay: 15 * time.Minute}
+
+// CodeTooManyAttempts rejects BeginAttempt while the source must wait. It is part of the API, and its meaning never
+// changes.
+const CodeTooManyAttempts = throttle.CodeTooManyAttempts
 
 // Aggregate is the decider for a source, which is a network address that login attempts come from. Decisions use the
 // recorded time as the current time, because clients cannot choose the recorded time.
 var Aggregate = decider.New[*sourcev1.SourceState]("source",
 	decider.Handle(beginAttempt),
-	decider.Handle(completeAttempt),
+	decider.Handle(withdrawAttempt),
+	decider.Handle(clearFailures),
 ).With(eventHandlers...)

@@ -1,12 +1,14 @@
 package source_test
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
@@ -21,6 +23,9 @@ import (
 type command = decidertest.Command
 
 var epoch = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// day is FailureRetention in seconds.
+const day = 86_400
 
 // at returns the n-th second.
 func at(n int) *timestamppb.Timestamp {
@@ -37,24 +42,24 @@ func cmd(n int, body proto.Message) command {
 	}
 }
 
-func beginAttempt(attempt string) *sourcev1.BeginAttempt {
-	return &sourcev1.BeginAttempt{Attempt: attempt}
+func target(account string) []byte {
+	sum := sha256.Sum256([]byte(account))
+	return sum[:]
 }
 
-func completeAttempt(attempt, result string) *sourcev1.CompleteAttempt {
-	return &sourcev1.CompleteAttempt{Attempt: attempt, Result: result}
+func begin(attempt, account string) *sourcev1.BeginAttempt {
+	return &sourcev1.BeginAttempt{Attempt: attempt, Target: target(account)}
 }
 
-func begun(n int, attempt string) *sourcev1.AttemptBegun {
-	return &sourcev1.AttemptBegun{Attempt: attempt, BegunAt: at(n), ExpiresAt: at(n + 60)}
+func begun(n int, attempt, account string) *sourcev1.AttemptBegun {
+	return &sourcev1.AttemptBegun{Attempt: attempt, Target: target(account), BegunAt: at(n)}
 }
 
-// failures returns the events of the given number of failed attempts in second n.
+// failures returns the events of failed attempts at as many accounts, in second n.
 func failures(times, n int) []proto.Message {
 	var events []proto.Message
 	for i := range times {
-		attempt := fmt.Sprint("f", i)
-		events = append(events, begun(n, attempt), &sourcev1.AttemptFailed{Attempt: attempt, FailedAt: at(n)})
+		events = append(events, begun(n, fmt.Sprint("f", i), fmt.Sprint("victim", i)))
 	}
 
 	return events
@@ -65,155 +70,150 @@ func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*sourcev
 	return decidertest.Given(t, source.Aggregate, events...)
 }
 
-// An attempt is begun once and completed once. If it is not completed within a minute, it counts as failed.
-func TestAttempts(t *testing.T) {
-	open := given(t).WhenCommand(cmd(1, beginAttempt("a"))).Then(begun(1, "a"))
-	open.WhenCommand(cmd(2, beginAttempt("a"))).ThenRejected(source.CodeAttemptExists)
-	open.WhenCommand(cmd(2, completeAttempt("b", "failed"))).ThenRejected(source.CodeAttemptNotFound)
-	open.WhenCommand(cmd(61, completeAttempt("a", "failed"))).ThenRejected(source.CodeAttemptExpired)
-	open.WhenCommand(cmd(60, completeAttempt("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{
-		Attempt:     "a",
-		SucceededAt: at(60),
-	}).
-		WhenCommand(cmd(60, completeAttempt("a", "failed"))).ThenRejected(source.CodeAttemptNotFound)
-	open.WhenCommand(cmd(2, completeAttempt("a", "failed"))).Then(&sourcev1.AttemptFailed{
-		Attempt:  "a",
-		FailedAt: at(2),
-	}).
-		ThenState(&sourcev1.SourceState{Failures: 1, CountedAt: at(2)})
-	open.WhenCommand(cmd(61, beginAttempt("b"))).Then(&sourcev1.AttemptExpired{
-		Attempt:   "a",
-		NoticedAt: at(61),
-	}, begun(61, "b")).
-		ThenState(&sourcev1.SourceState{
-			Failures:  1,
-			Open:      []*sourcev1.OpenAttempt{{Attempt: "b", ExpiresAt: at(121)}},
-			CountedAt: at(61),
-		})
-	open.WhenCommand(cmd(2, begun(2, "b"))).ThenFails(event.ErrUnknownType)
+// simulation applies a sequence of commands to one source.
+type simulation struct {
+	t     *testing.T
+	state *sourcev1.SourceState
 }
 
-// Delays begin with the 20th consecutive failure and double up to 15 minutes. There is no ceiling. A success ends them.
+func newSimulation(t *testing.T, events ...proto.Message) *simulation {
+	return &simulation{t: t, state: source.Aggregate.Fold(events...)}
+}
+
+// do decides a command in the n-th second, applies its events, and reports whether the command was accepted.
+func (sim *simulation) do(n int, body proto.Message) bool {
+	sim.t.Helper()
+	events, err := decidertest.Decide(source.Aggregate, cmd(n, body), sim.state)
+	if r, ok := errors.AsType[*event.Rejection](err); ok && r.Code == source.CodeTooManyAttempts {
+		return false
+	}
+
+	require.NoError(sim.t, err)
+	sim.state = source.Aggregate.Evolve(sim.state, events...)
+	return true
+}
+
+// Delays begin with the 20th failure and double up to 15 minutes. There is no ceiling.
 func TestSourceDelaysGrow(t *testing.T) {
-	given(t, failures(19, 1)...).WhenCommand(cmd(1, beginAttempt("a"))).Then(begun(1, "a"))
+	given(t, failures(19, 1)...).WhenCommand(cmd(1, begin("a", "ada"))).Then(begun(1, "a", "ada"))
 	for n, wait := range map[int]int{20: 1, 21: 2, 25: 32, 29: 512, 30: 900, 500: 900} {
 		s := given(t, failures(n, 1)...)
-		if got := s.State().GetRetryAt().AsTime(); got != at(1+wait).AsTime() {
-			t.Errorf("after %d failures, retry_at is %v", n, got)
-		}
+		s.WhenCommand(cmd(wait, begin("a", "ada"))).ThenRejected(source.CodeTooManyAttempts)
+		s.WhenCommand(cmd(1+wait, begin("a", "ada"))).Then(begun(1+wait, "a", "ada"))
 
-		s.WhenCommand(cmd(wait, beginAttempt("a"))).ThenRejected(source.CodeTooManyAttempts)
-		_, err := decidertest.Decide(source.Aggregate, cmd(1, beginAttempt("a")), s.State())
-		if r, _ := errors.AsType[*event.Rejection](err); r == nil ||
-			!strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait)) {
-			t.Errorf("after %d failures the message is %v", n, err)
-		}
-
-		s.WhenCommand(cmd(1+wait, beginAttempt("a"))).Then(begun(1+wait, "a")).
-			WhenCommand(cmd(2+wait, completeAttempt("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{
-			Attempt:     "a",
-			SucceededAt: at(2 + wait),
-		}).
-			WhenCommand(cmd(2+wait, beginAttempt("b"))).Then(begun(2+wait, "b"))
+		_, err := decidertest.Decide(source.Aggregate, cmd(1, begin("a", "ada")), s.State())
+		assert.ErrorContains(t, err, fmt.Sprintf("try again in %d s", wait), "after %d failures", n)
 	}
 }
 
-// Of 500 simultaneous guesses at as many accounts, 20 are let through.
+// Of 500 simultaneous guesses at as many accounts, 20 are let through, or 200 from a /48.
 func TestParallelGuessesFromOneSource(t *testing.T) {
-	s, let := source.Aggregate.Fold(), 0
-	for i := range 500 {
-		events, err := decidertest.Decide(source.Aggregate, cmd(1, beginAttempt(fmt.Sprint(i))), s)
-		if err == nil {
-			let++
-		} else if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != source.CodeTooManyAttempts {
-			t.Fatal(err)
+	for site, want := range map[bool]int{false: 20, true: 200} {
+		sim := newSimulation(t)
+		for i := range 500 {
+			guess := begin(fmt.Sprint(i), fmt.Sprint(i))
+			guess.Site = site
+			assert.Equal(t, i < want, sim.do(1, guess), "guess %d, site: %v", i, site)
+		}
+	}
+}
+
+// A success clears the failures for its own target, and leaves the other failures and their delay as they were.
+func TestSuccessClearsOnlyItsTarget(t *testing.T) {
+	before := given(t, failures(21, 1)...).State()
+	cleared := given(t, append(failures(21, 1), begun(10, "typo", "ada"), begun(20, "correct", "ada"))...).
+		WhenCommand(cmd(21, &sourcev1.ClearFailures{Target: target("ada")})).
+		Then(&sourcev1.FailuresCleared{Target: target("ada")})
+	cleared.ThenState(before)
+	cleared.WhenCommand(cmd(22, &sourcev1.ClearFailures{Target: target("ada")})).ThenNothing()
+}
+
+// An attacker who guesses whenever it is allowed gets the same number of guesses in a day, with or without logins to an
+// own account. That number must not use up the allowance of the attacker's /48.
+func TestGuessesInADay(t *testing.T) {
+	for _, logsIn := range []bool{false, true} {
+		sim := newSimulation(t)
+		guesses := 0
+		for now := 0; now < day; {
+			if logsIn && sim.do(now, begin("own", "attacker")) {
+				sim.do(now, &sourcev1.ClearFailures{Target: target("attacker")})
+			}
+
+			if sim.do(now, begin(fmt.Sprint(guesses), fmt.Sprint(guesses))) {
+				guesses++
+			} else {
+				now += int(source.Attempts.Delay(guesses) / time.Second)
+			}
 		}
 
-		s = source.Aggregate.Evolve(s, events...)
-	}
-
-	if let != source.Attempts.DelayAfter {
-		t.Errorf("%d were let through, want %d", let, source.Attempts.DelayAfter)
+		assert.Equal(t, 124, guesses, "with logins: %v", logsIn)
+		assert.Less(t, guesses, source.SiteAttempts.DelayAfter)
 	}
 }
 
-// A withdrawn attempt, in which nothing could be verified, does not count. So an outage does not lock users out.
+// Only four failures count for one target. Further attempts still restart the delay, and withdrawing them removes no
+// failure.
+func TestFailuresForOneTargetAreLimited(t *testing.T) {
+	sim := newSimulation(t, failures(16, 1)...)
+	for i := range 50 {
+		now := 10 * (i + 1)
+		require.True(t, sim.do(now, begin(fmt.Sprint(i), "ada")), "attempt %d", i)
+	}
+
+	assert.False(t, sim.do(500, begin("early", "ada")), "an attempt during the delay")
+	sim.do(500, &sourcev1.WithdrawAttempt{Attempt: "49"})
+	assert.Len(t, sim.state.GetAttempts(), 16+source.MaxFailuresPerTarget)
+}
+
+// A withdrawn attempt, in which nothing could be verified, neither counts nor restarts the delay. So an outage does not
+// lock users out.
 func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
-	s := given(t, failures(19, 1)...)
-	s.WhenCommand(cmd(2, beginAttempt("a"))).Then(begun(2, "a")).
-		WhenCommand(cmd(2, beginAttempt("b"))).ThenRejected(source.CodeTooManyAttempts)
-	s.WhenCommand(cmd(2, beginAttempt("a"))).Then(begun(2, "a")).
-		WhenCommand(cmd(3, completeAttempt("a", "withdrawn"))).Then(&sourcev1.AttemptWithdrawn{
-		Attempt:     "a",
-		WithdrawnAt: at(3),
-	}).
-		WhenCommand(cmd(3, beginAttempt("b"))).Then(begun(3, "b"))
+	open := given(t, failures(20, 1)...).WhenCommand(cmd(2, begin("a", "ada"))).Then(begun(2, "a", "ada"))
+	open.WhenCommand(cmd(2, begin("b", "bob"))).ThenRejected(source.CodeTooManyAttempts)
+	open.WhenCommand(cmd(2, &sourcev1.WithdrawAttempt{Attempt: "other"})).ThenNothing()
+	open.WhenCommand(cmd(2, &sourcev1.WithdrawAttempt{Attempt: "a"})).Then(&sourcev1.AttemptWithdrawn{Attempt: "a"}).
+		WhenCommand(cmd(2, begin("b", "bob"))).Then(begun(2, "b", "bob"))
 }
 
-// IP addresses are reassigned, so a day without attempts clears all failures.
-func TestFailuresAreForgotten(t *testing.T) {
-	s := given(t, append(failures(40, 1), begun(1, "open"))...)
-	s.WhenCommand(cmd(86_400, beginAttempt("a"))).Then(&sourcev1.AttemptExpired{
-		Attempt:   "open",
-		NoticedAt: at(86_400),
-	}, begun(86_400, "a")).
-		WhenCommand(cmd(86_401, beginAttempt("b"))).ThenRejected(source.CodeTooManyAttempts)
-	s.WhenCommand(cmd(86_401, beginAttempt("a"))).Then(&sourcev1.AttemptExpired{Attempt: "open", NoticedAt: at(86_401)},
-		&sourcev1.FailuresForgotten{Failures: 41, ForgottenAt: at(86_401)}, begun(86_401, "a")).
-		ThenState(&sourcev1.SourceState{
-			Open:      []*sourcev1.OpenAttempt{{Attempt: "a", ExpiresAt: at(86_461)}},
-			CountedAt: at(86_401),
-		})
+// Each failure expires after a day, even if the source is in constant use.
+func TestFailuresExpire(t *testing.T) {
+	s := given(t, append(failures(40, 1), begun(day, "recent", "bob"))...)
+	s.WhenCommand(cmd(day, begin("a", "ada"))).ThenRejected(source.CodeTooManyAttempts)
+	s.WhenCommand(cmd(day+1, begin("a", "ada"))).
+		Then(&sourcev1.FailuresExpired{Cutoff: at(1)}, begun(day+1, "a", "ada")).
+		ThenState(given(t, begun(day, "recent", "bob"), begun(day+1, "a", "ada")).State())
 }
 
-// Sources satisfy the laws of every decider, and an attempt ends at most once.
+// Sources satisfy the laws of every decider.
 func TestLaws(t *testing.T) {
 	happened := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		var life []command
 		now := 0
-		for range rapid.IntRange(1, 15).Draw(t, "commands") {
+		for i := range rapid.IntRange(1, 15).Draw(t, "commands") {
 			now += rapid.SampledFrom([]int{0, 0, 1, 70, 90_000}).Draw(t, "pass")
-			attempt := fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "attempt"))
+			attempt := fmt.Sprint(i)
+			account := rapid.SampledFrom([]string{"ada", "bob"}).Draw(t, "account")
 			for _, body := range rapid.SampledFrom([][]proto.Message{
-				{beginAttempt(attempt), completeAttempt(attempt, "succeeded")},
-				{beginAttempt(attempt), completeAttempt(attempt, "failed")},
-				{beginAttempt(attempt)},
-				{completeAttempt(attempt, "failed")},
-				{beginAttempt(attempt), completeAttempt(attempt, "withdrawn")},
+				{begin(attempt, account)},
+				{begin(attempt, account), &sourcev1.ClearFailures{Target: target(account)}},
+				{begin(attempt, account), &sourcev1.WithdrawAttempt{Attempt: attempt}},
+				{&sourcev1.WithdrawAttempt{Attempt: attempt}},
 			}).Draw(t, "commands") {
 				life = append(life, cmd(now, body))
 			}
 		}
 
-		open := map[string]bool{}
 		for _, e := range decidertest.Laws(t, source.Aggregate, life...) {
 			happened[string(e.ProtoReflect().Descriptor().Name())]++
-			switch e := e.(type) {
-			case *sourcev1.AttemptBegun:
-				open[e.GetAttempt()] = true
-			case interface{ GetAttempt() string }:
-				if !open[e.GetAttempt()] {
-					t.Fatalf("%T of %s, which is not open", e, e.GetAttempt())
-				}
-
-				delete(open, e.GetAttempt())
-			}
 		}
 	})
-	t.Logf("events: %v", happened)
 
 	if testing.Short() { // rapid generates a fifth of the histories, which may not cover every case
 		return
 	}
 
-	for _, e := range []proto.Message{
-		&sourcev1.AttemptBegun{}, &sourcev1.AttemptFailed{},
-		&sourcev1.AttemptSucceeded{}, &sourcev1.AttemptExpired{},
-		&sourcev1.AttemptWithdrawn{}, &sourcev1.FailuresForgotten{},
-	} {
-		if happened[string(e.ProtoReflect().Descriptor().Name())] == 0 {
-			t.Errorf("%T never happened: the generator does not cover this event", e)
-		}
+	for _, name := range []string{"AttemptBegun", "AttemptWithdrawn", "FailuresCleared", "FailuresExpired"} {
+		assert.Positive(t, happened[name], "the generator does not cover %s", name)
 	}
 }

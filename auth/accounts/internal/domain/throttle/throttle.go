@@ -1,6 +1,6 @@
 // Package throttle decides when another attempt is allowed after failures. The delay grows with the number of
-// consecutive failures, and no attempt is allowed once the failures reach a ceiling. The deciders for users and for
-// sources (network addresses) both use this package.
+// failures, and no attempt is allowed once the failures reach a ceiling. The deciders for users and for sources
+// (network addresses) both use this package, and each defines which failures count.
 package throttle
 
 import (
@@ -19,11 +19,11 @@ const AttemptTimeout = 60 * time.Second
 // Policy defines how failures slow attempts down. Attempts that have begun but not ended must be counted as failures.
 // Otherwise, any number of guesses could be made in parallel.
 type Policy struct {
-	// DelayAfter is the number of consecutive failures after which the first delay applies.
+	// DelayAfter is the number of failures after which the first delay applies.
 	DelayAfter int
 	// InitialDelay is the first delay. Each further failure doubles it, up to MaxDelay.
 	InitialDelay, MaxDelay time.Duration
-	// Ceiling is the number of consecutive failures after which no more attempts are possible; 0 means no ceiling.
+	// Ceiling is the number of failures after which no more attempts are possible; 0 means no ceiling.
 	Ceiling int
 	// Reserved is the number of attempts just below Ceiling that are allowed only if they are exempt, such as attempts
 	// from a device that the user has logged in from.
@@ -31,7 +31,7 @@ type Policy struct {
 }
 
 // Delay returns the time that must pass between the last failure and the next attempt, after the given number of
-// consecutive failures.
+// failures.
 func (p Policy) Delay(failures int) time.Duration {
 	if failures < p.DelayAfter {
 		return 0

@@ -45,13 +45,9 @@ func (d decision) beginAttempt(command *userv1.BeginAttempt) (decider.Events, er
 		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", command.GetAttempt())
 	}
 
-	fromKnownDevice := command.GetFactor() == password && d.isKnownDevice(command.GetOrigin().GetDevice())
-	var lastCountedAt time.Time
-	if guard.GetCountedAt() != nil {
-		lastCountedAt = guard.GetCountedAt().AsTime()
-	}
-
-	if err := Attempts.Check(failureCount(guard), lastCountedAt, d.now, fromKnownDevice); err != nil {
+	fromKnownDevice := IsKnownDevice(d.state, command.GetOrigin().GetDevice())
+	exempt := fromKnownDevice && command.GetFactor() == password
+	if err := Attempts.Check(failureCount(guard), lastCountedAt(guard), d.now, exempt); err != nil {
 		return nil, err
 	}
 
@@ -181,9 +177,34 @@ func (d decision) checkAttemptOpen(attempt, factor string) error {
 	return nil
 }
 
-// isKnownDevice reports whether the user has logged in from the device before.
-func (d decision) isKnownDevice(device []byte) bool {
-	return len(device) > 0 && deviceIndex(d.state, device) >= 0
+// IsKnownDevice reports whether the user has logged in from the device before, and fewer than MaxDeviceFailures
+// attempts from the device have failed since. Open attempts count as failed. The device is the hash of its token.
+func IsKnownDevice(s *userv1.UserState, device []byte) bool {
+	i := deviceIndex(s, device)
+	if i < 0 {
+		return false
+	}
+
+	failures := s.GetDevices()[i].GetFailures()
+	for _, open := range openAttempts(s) {
+		if bytes.Equal(open.GetKnownDevice(), device) {
+			failures++
+		}
+	}
+
+	return failures < MaxDeviceFailures
+}
+
+// IsFromKnownDevice reports whether an attempt is open, and its device was known when it began.
+func IsFromKnownDevice(s *userv1.UserState, attempt string) bool {
+	return slices.ContainsFunc(openAttempts(s), func(o *userv1.OpenAttempt) bool {
+		return o.GetAttempt() == attempt && len(o.GetKnownDevice()) > 0
+	})
+}
+
+// openAttempts returns the open attempts of all factors.
+func openAttempts(s *userv1.UserState) []*userv1.OpenAttempt {
+	return slices.Concat(s.GetPassword().GetOpen(), s.GetSecondFactor().GetOpen())
 }
 
 // guardOf returns the factor's guard, which counts its failed and open attempts. It returns nil if there were no
@@ -198,6 +219,27 @@ func guardOf(s *userv1.UserState, factor string) *userv1.Guard {
 
 // failureCount returns the number of attempts that count as failed. An open attempt counts as failed until it succeeds.
 func failureCount(g *userv1.Guard) int { return int(g.GetFailures()) + len(g.GetOpen()) }
+
+// lastCountedAt returns the time from which the guard's delay runs: the last failure, or the beginning of an open
+// attempt if that is later. A withdrawn attempt therefore does not restart the delay.
+func lastCountedAt(g *userv1.Guard) time.Time {
+	var last time.Time
+	if g.GetCountedAt() != nil {
+		last = g.GetCountedAt().AsTime()
+	}
+
+	for _, open := range g.GetOpen() {
+		if begunAt(open).After(last) {
+			last = begunAt(open)
+		}
+	}
+
+	return last
+}
+
+func begunAt(o *userv1.OpenAttempt) time.Time {
+	return o.GetExpiresAt().AsTime().Add(-throttle.AttemptTimeout)
+}
 
 // deviceIndex returns the index of a device among the user's remembered devices, or -1.
 func deviceIndex(s *userv1.UserState, device []byte) int {

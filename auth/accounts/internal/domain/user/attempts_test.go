@@ -34,7 +34,7 @@ func TestLogin(t *testing.T) {
 			RegisteredAt:      at(1),
 			Credential:        "first",
 			CredentialVersion: 1,
-			Password:          &userv1.Guard{CountedAt: at(5)},
+			Password:          &userv1.Guard{CountedAt: at(4)},
 			LastLoginAt:       at(6),
 		})
 }
@@ -179,7 +179,11 @@ func TestASVS_6_1_1_DelaysGrow(t *testing.T) {
 // After 100 consecutive failures, even known devices are rejected until the password is reset or the user is unlocked.
 // Strangers can cause at most 80 of them.
 func TestNIST_3_2_2_AtMost100Failures(t *testing.T) {
-	known := &userv1.DeviceRemembered{Device: hash('l'), RememberedAt: at(3)}
+	past := registered[:1:1]
+	for _, device := range []byte("lmn") {
+		past = append(past, &userv1.DeviceRemembered{Device: hash(device), RememberedAt: at(3)})
+	}
+
 	for name, ends := range map[string]func(*simulation){
 		"unlock": func(sim *simulation) { sim.mustAccept(&userv1.UnlockUser{}) },
 		"reset": func(sim *simulation) {
@@ -188,9 +192,10 @@ func TestNIST_3_2_2_AtMost100Failures(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sim := newSimulation(t, 100, append(registered[:1:1], known))
+			sim := newSimulation(t, 100, past)
 			sim.fail(80, &typev1.Origin{Source: hash('x')})
-			sim.fail(20, laptop)
+			sim.fail(10, &typev1.Origin{Device: hash('m')})
+			sim.fail(10, &typev1.Origin{Device: hash('n')})
 			sim.advance(10_000 * time.Hour)
 			sim.mustReject(user.CodeTooManyAttempts, begin("101", "password"))
 			ends(sim)
@@ -217,6 +222,37 @@ func TestKnownDevicesAreNotDelayed(t *testing.T) {
 	sim.mustAccept(complete("owner", "password", "succeeded", 1))
 	if sim.state.GetPassword().GetFailures() != 0 || sim.state.GetPassword().GetRetryAt() != nil {
 		t.Errorf("a success left failures behind: %v", sim.state.GetPassword())
+	}
+}
+
+// After ten consecutive failures, a device is treated as unknown until it succeeds itself. Expired attempts count, and
+// withdrawn attempts do not.
+func TestFailuresOfAKnownDeviceAreLimited(t *testing.T) {
+	sim := newSimulation(t, 100, append(registered[:1:1],
+		&userv1.DeviceRemembered{Device: hash('l'), RememberedAt: at(3)}))
+	sim.mustAccept(begin("expired", "password"))
+	sim.advance(time.Hour)
+	sim.fail(user.MaxDeviceFailures-2, laptop)
+	sim.mustAccept(begin("withdrawn", "password"))
+	sim.mustAccept(complete("withdrawn", "password", "withdrawn", 0))
+	sim.mustAccept(begin("last", "password"))
+	sim.mustReject(user.CodeTooManyAttempts, begin("parallel", "password"))
+	sim.mustAccept(complete("last", "password", "failed", 1))
+	sim.mustReject(user.CodeTooManyAttempts, begin("more", "password"))
+
+	sim.advance(time.Hour)
+	elsewhere := complete("elsewhere", "password", "succeeded", 1)
+	elsewhere.Origin = &typev1.Origin{Device: hash('x')}
+	sim.mustAccept(&userv1.BeginAttempt{Attempt: "elsewhere", Factor: "password", Origin: elsewhere.GetOrigin()})
+	sim.mustAccept(elsewhere)
+	if user.IsKnownDevice(sim.state, hash('l')) {
+		t.Error("the success of another device has cleared the device's failures")
+	}
+
+	sim.mustAccept(begin("own", "password"))
+	sim.mustAccept(complete("own", "password", "succeeded", 1))
+	if !user.IsKnownDevice(sim.state, hash('l')) {
+		t.Error("the device is not known after its own success")
 	}
 }
 

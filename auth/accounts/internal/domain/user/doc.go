@@ -46,6 +46,9 @@
 // password and for the second factor, which includes recovery codes. A success only clears the failures of its own
 // factor. An attempt is withdrawn if nothing could be verified, and then does not count.
 //
+// A password from a known device is not delayed. A device is known if the user has logged in from it, and fewer than
+// MaxDeviceFailures attempts from it have failed since. A success from another device does not reset that count.
+//
 // The time of the next possible attempt is in the retry_at field of the factor's counter (userv1.Guard). The
 // rejection's message ends with the number of seconds until then. If the user is locked or out of attempts, the message
 // states 900 s even when retry_at has passed. UnlockUser clears the failures of both factors. A password reset clears

@@ -3,6 +3,7 @@ package user
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -14,19 +15,18 @@ import (
 var attemptEventHandlers = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptBegun) {
 		g := ensureGuard(s, e.GetFactor())
-		g.Open = append(g.Open, &userv1.OpenAttempt{
-			Attempt:   e.GetAttempt(),
-			Factor:    e.GetFactor(),
-			ExpiresAt: e.GetExpiresAt(),
-		})
-		g.CountedAt = e.GetBegunAt()
+		open := &userv1.OpenAttempt{Attempt: e.GetAttempt(), Factor: e.GetFactor(), ExpiresAt: e.GetExpiresAt()}
+		if e.GetKnownDevice() {
+			open.KnownDevice = e.GetOrigin().GetDevice()
+		}
+
+		g.Open = append(g.Open, open)
 		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptFailed) {
 		g := ensureGuard(s, e.GetFactor())
-		closeAttempt(g, e.GetAttempt())
-		g.Failures++
-		g.CountedAt = e.GetFailedAt()
+		failed := closeAttempt(g, e.GetAttempt())
+		countFailure(s, g, failed, e.GetFailedAt().AsTime())
 		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptWithdrawn) {
@@ -37,8 +37,8 @@ var attemptEventHandlers = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptExpired) {
 		// The attempt has counted as a failure since it began, so its expiry does not start another delay.
 		g := ensureGuard(s, e.GetFactor())
-		closeAttempt(g, e.GetAttempt())
-		g.Failures++
+		expired := closeAttempt(g, e.GetAttempt())
+		countFailure(s, g, expired, begunAt(expired))
 		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptSucceeded) {
@@ -47,6 +47,10 @@ var attemptEventHandlers = []decider.Option{
 		g.Failures = 0
 		updateRetryAt(g)
 		s.LastLoginAt = e.GetSucceededAt()
+		if i := deviceIndex(s, e.GetOrigin().GetDevice()); i >= 0 {
+			s.Devices[i].Failures = 0
+		}
+
 		if e.GetFactor() == totp && s.Totp != nil {
 			s.Totp.LastStep = e.GetTotpStep()
 		}
@@ -79,16 +83,36 @@ func guardOrNew(g *userv1.Guard) *userv1.Guard {
 	return g
 }
 
-// closeAttempt removes an attempt from the guard's open attempts.
-func closeAttempt(g *userv1.Guard, attempt string) {
-	g.Open = slices.DeleteFunc(g.Open, func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == attempt })
+// closeAttempt removes an attempt from the guard's open attempts, and returns it. It returns nil if the attempt is not
+// open.
+func closeAttempt(g *userv1.Guard, attempt string) *userv1.OpenAttempt {
+	i := slices.IndexFunc(g.Open, func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == attempt })
+	if i < 0 {
+		return nil
+	}
+
+	closed := g.Open[i]
+	g.Open = slices.Delete(g.Open, i, i+1)
+	return closed
+}
+
+// countFailure counts a failed attempt at its guard and, if it came from a known device, at that device.
+func countFailure(s *userv1.UserState, g *userv1.Guard, failed *userv1.OpenAttempt, at time.Time) {
+	g.Failures++
+	if at.After(g.GetCountedAt().AsTime()) {
+		g.CountedAt = timestamppb.New(at)
+	}
+
+	if i := deviceIndex(s, failed.GetKnownDevice()); i >= 0 {
+		s.Devices[i].Failures++
+	}
 }
 
 // updateRetryAt sets the time at which the next attempt may begin.
 func updateRetryAt(g *userv1.Guard) {
 	g.RetryAt = nil
-	if wait := Attempts.Delay(failureCount(g)); wait > 0 && g.CountedAt != nil {
-		g.RetryAt = timestamppb.New(g.CountedAt.AsTime().Add(wait))
+	if wait := Attempts.Delay(failureCount(g)); wait > 0 {
+		g.RetryAt = timestamppb.New(lastCountedAt(g).Add(wait))
 	}
 }
 

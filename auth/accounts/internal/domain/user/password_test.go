@@ -106,7 +106,7 @@ func TestRehash(t *testing.T) {
 			RegisteredAt:      at(1),
 			Credential:        "again",
 			CredentialVersion: 1,
-			Password:          &userv1.Guard{CountedAt: at(3)},
+			Password:          &userv1.Guard{},
 			LastLoginAt:       at(5),
 		})
 }

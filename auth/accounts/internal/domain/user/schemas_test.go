@@ -45,8 +45,9 @@ func samples() []proto.Message {
 	who := &typev1.Authentication{Session: "session-1", AuthenticatedAt: noon, Methods: []string{"password", "totp"}}
 	codes := [][]byte{sampleHash('1'), sampleHash('2')}
 	return []proto.Message{
-		&sourcev1.BeginAttempt{Attempt: "attempt-1"},
-		&sourcev1.CompleteAttempt{Attempt: "attempt-1", Result: "failed"},
+		&sourcev1.BeginAttempt{Attempt: "attempt-1", Target: sampleHash('t')},
+		&sourcev1.WithdrawAttempt{Attempt: "attempt-1"},
+		&sourcev1.ClearFailures{Target: sampleHash('t')},
 		&sessionv1.StartSession{
 			User:            "user-1",
 			Methods:         []string{"password"},
@@ -152,17 +153,13 @@ func TestValidate(t *testing.T) {
 		message proto.Message
 		want    []event.FieldError
 	}{
-		{"attempt without ID", &sourcev1.BeginAttempt{}, fieldErrors("attempt", attemptID)},
+		{"attempt without ID", &sourcev1.WithdrawAttempt{}, fieldErrors("attempt", attemptID)},
 		{
 			"attempt with a long ID",
-			&sourcev1.BeginAttempt{Attempt: strings.Repeat("a", 65)},
+			&sourcev1.BeginAttempt{Attempt: strings.Repeat("a", 65), Target: sampleHash('t')},
 			fieldErrors("attempt", attemptID),
 		},
-		{
-			"attempt that went well",
-			sampleOf(func(m *sourcev1.CompleteAttempt) { m.Result = "well" }),
-			fieldErrors("result", "must be in list [failed, succeeded, withdrawn]"),
-		},
+		{"attempt without a target", &sourcev1.BeginAttempt{Attempt: "a"}, fieldErrors("target", hashed)},
 
 		{
 			"session of a year",

@@ -27,6 +27,9 @@ const (
 	TotpTolerance = 4
 	// MaxDevices is the number of devices that are remembered per user. A new one replaces the oldest.
 	MaxDevices = 10
+	// MaxDeviceFailures is the number of consecutive failures after which a known device is treated as unknown.
+	// Otherwise, a device that repeats an old password, or a stolen cookie, could use up all attempts of the account.
+	MaxDeviceFailures = 10
 )
 
 // Attempts defines how failures slow an account down. Each factor is counted separately. The last 20 attempts before

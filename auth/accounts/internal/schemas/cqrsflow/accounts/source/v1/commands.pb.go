@@ -25,12 +25,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// BeginAttempt begins an authentication attempt, if the source is allowed to make one. An attempt that is not completed
-// within 60 s counts as failed.
+// BeginAttempt begins an authentication attempt, if the source is allowed to make one. The attempt counts as failed
+// until it is withdrawn or cleared.
 type BeginAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt: 1 to 64 of the characters A-Z a-z 0-9 . _ : -
-	Attempt       string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// HMAC-SHA-256 of the account and the factor that the attempt is for.
+	Target []byte `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	// Whether the source is an IPv6 /48, which is allowed more failures.
+	Site          bool `protobuf:"varint,3,opt,name=site,proto3" json:"site,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -72,31 +76,43 @@ func (x *BeginAttempt) GetAttempt() string {
 	return ""
 }
 
-// CompleteAttempt reports how an attempt ended.
-type CompleteAttempt struct {
+func (x *BeginAttempt) GetTarget() []byte {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
+func (x *BeginAttempt) GetSite() bool {
+	if x != nil {
+		return x.Site
+	}
+	return false
+}
+
+// WithdrawAttempt reports that nothing was verified in an attempt, so the attempt does not count.
+type WithdrawAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt: 1 to 64 of the characters A-Z a-z 0-9 . _ : -
-	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// How it ended: failed, succeeded, or withdrawn if nothing was verified. A withdrawn attempt does not count.
-	Result        string `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	Attempt       string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *CompleteAttempt) Reset() {
-	*x = CompleteAttempt{}
+func (x *WithdrawAttempt) Reset() {
+	*x = WithdrawAttempt{}
 	mi := &file_cqrsflow_accounts_source_v1_commands_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *CompleteAttempt) String() string {
+func (x *WithdrawAttempt) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*CompleteAttempt) ProtoMessage() {}
+func (*WithdrawAttempt) ProtoMessage() {}
 
-func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
+func (x *WithdrawAttempt) ProtoReflect() protoreflect.Message {
 	mi := &file_cqrsflow_accounts_source_v1_commands_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -108,39 +124,81 @@ func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use CompleteAttempt.ProtoReflect.Descriptor instead.
-func (*CompleteAttempt) Descriptor() ([]byte, []int) {
+// Deprecated: Use WithdrawAttempt.ProtoReflect.Descriptor instead.
+func (*WithdrawAttempt) Descriptor() ([]byte, []int) {
 	return file_cqrsflow_accounts_source_v1_commands_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *CompleteAttempt) GetAttempt() string {
+func (x *WithdrawAttempt) GetAttempt() string {
 	if x != nil {
 		return x.Attempt
 	}
 	return ""
 }
 
-func (x *CompleteAttempt) GetResult() string {
+// ClearFailures reports that the correct secret was given for a target, so the attempts for that target do not count.
+type ClearFailures struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// HMAC-SHA-256 of the account and the factor.
+	Target        []byte `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClearFailures) Reset() {
+	*x = ClearFailures{}
+	mi := &file_cqrsflow_accounts_source_v1_commands_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClearFailures) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClearFailures) ProtoMessage() {}
+
+func (x *ClearFailures) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_accounts_source_v1_commands_proto_msgTypes[2]
 	if x != nil {
-		return x.Result
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
 	}
-	return ""
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClearFailures.ProtoReflect.Descriptor instead.
+func (*ClearFailures) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_accounts_source_v1_commands_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ClearFailures) GetTarget() []byte {
+	if x != nil {
+		return x.Target
+	}
+	return nil
 }
 
 var File_cqrsflow_accounts_source_v1_commands_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_accounts_source_v1_commands_proto_rawDesc = "" +
 	"\n" +
-	"*cqrsflow/accounts/source/v1/commands.proto\x12\x1bcqrsflow.accounts.source.v1\x1a\x1bbuf/validate/validate.proto\"\x9d\x01\n" +
+	"*cqrsflow/accounts/source/v1/commands.proto\x12\x1bcqrsflow.accounts.source.v1\x1a\x1bbuf/validate/validate.proto\"\xd2\x01\n" +
 	"\fBeginAttempt\x12\x8c\x01\n" +
 	"\aattempt\x18\x01 \x01(\tBr\xbaHo\xba\x01l\n" +
 	"\n" +
-	"attempt_id\x125must be 1 to 64 of the characters A-Z a-z 0-9 . _ : -\x1a'this.matches('^[A-Za-z0-9._:-]{1,64}$')R\aattempt\"\xdd\x01\n" +
-	"\x0fCompleteAttempt\x12\x8c\x01\n" +
+	"attempt_id\x125must be 1 to 64 of the characters A-Z a-z 0-9 . _ : -\x1a'this.matches('^[A-Za-z0-9._:-]{1,64}$')R\aattempt\x12\x1f\n" +
+	"\x06target\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x06target\x12\x12\n" +
+	"\x04site\x18\x03 \x01(\bR\x04site\"\xa0\x01\n" +
+	"\x0fWithdrawAttempt\x12\x8c\x01\n" +
 	"\aattempt\x18\x01 \x01(\tBr\xbaHo\xba\x01l\n" +
 	"\n" +
-	"attempt_id\x125must be 1 to 64 of the characters A-Z a-z 0-9 . _ : -\x1a'this.matches('^[A-Za-z0-9._:-]{1,64}$')R\aattempt\x12;\n" +
-	"\x06result\x18\x02 \x01(\tB#\xbaH r\x1eR\x06failedR\tsucceededR\twithdrawnR\x06resultBbZ`github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
+	"attempt_id\x125must be 1 to 64 of the characters A-Z a-z 0-9 . _ : -\x1a'this.matches('^[A-Za-z0-9._:-]{1,64}$')R\aattempt\"0\n" +
+	"\rClearFailures\x12\x1f\n" +
+	"\x06target\x18\x01 \x01(\fB\a\xbaH\x04z\x02h R\x06targetBbZ`github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_source_v1_commands_proto_rawDescOnce sync.Once
@@ -154,10 +212,11 @@ func file_cqrsflow_accounts_source_v1_commands_proto_rawDescGZIP() []byte {
 	return file_cqrsflow_accounts_source_v1_commands_proto_rawDescData
 }
 
-var file_cqrsflow_accounts_source_v1_commands_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_cqrsflow_accounts_source_v1_commands_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_cqrsflow_accounts_source_v1_commands_proto_goTypes = []any{
 	(*BeginAttempt)(nil),    // 0: cqrsflow.accounts.source.v1.BeginAttempt
-	(*CompleteAttempt)(nil), // 1: cqrsflow.accounts.source.v1.CompleteAttempt
+	(*WithdrawAttempt)(nil), // 1: cqrsflow.accounts.source.v1.WithdrawAttempt
+	(*ClearFailures)(nil),   // 2: cqrsflow.accounts.source.v1.ClearFailures
 }
 var file_cqrsflow_accounts_source_v1_commands_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -178,7 +237,7 @@ func file_cqrsflow_accounts_source_v1_commands_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cqrsflow_accounts_source_v1_commands_proto_rawDesc), len(file_cqrsflow_accounts_source_v1_commands_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -27,10 +27,10 @@ type AttemptBegun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
 	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// HMAC-SHA-256 of the account and the factor.
+	Target []byte `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
 	// When it began (recorded time).
-	BegunAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=begun_at,json=begunAt,proto3" json:"begun_at,omitempty"`
-	// When it expires unless it is completed first.
-	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	BegunAt       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=begun_at,json=begunAt,proto3" json:"begun_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -72,181 +72,16 @@ func (x *AttemptBegun) GetAttempt() string {
 	return ""
 }
 
+func (x *AttemptBegun) GetTarget() []byte {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
 func (x *AttemptBegun) GetBegunAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.BegunAt
-	}
-	return nil
-}
-
-func (x *AttemptBegun) GetExpiresAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.ExpiresAt
-	}
-	return nil
-}
-
-// AttemptFailed records that the given secret was wrong.
-type AttemptFailed struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifies the attempt.
-	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// When it failed (recorded time).
-	FailedAt      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=failed_at,json=failedAt,proto3" json:"failed_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *AttemptFailed) Reset() {
-	*x = AttemptFailed{}
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *AttemptFailed) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*AttemptFailed) ProtoMessage() {}
-
-func (x *AttemptFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use AttemptFailed.ProtoReflect.Descriptor instead.
-func (*AttemptFailed) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *AttemptFailed) GetAttempt() string {
-	if x != nil {
-		return x.Attempt
-	}
-	return ""
-}
-
-func (x *AttemptFailed) GetFailedAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.FailedAt
-	}
-	return nil
-}
-
-// AttemptSucceeded records that the given secret was correct. This clears earlier failures.
-type AttemptSucceeded struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifies the attempt.
-	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// When it succeeded (recorded time).
-	SucceededAt   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=succeeded_at,json=succeededAt,proto3" json:"succeeded_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *AttemptSucceeded) Reset() {
-	*x = AttemptSucceeded{}
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *AttemptSucceeded) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*AttemptSucceeded) ProtoMessage() {}
-
-func (x *AttemptSucceeded) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use AttemptSucceeded.ProtoReflect.Descriptor instead.
-func (*AttemptSucceeded) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *AttemptSucceeded) GetAttempt() string {
-	if x != nil {
-		return x.Attempt
-	}
-	return ""
-}
-
-func (x *AttemptSucceeded) GetSucceededAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.SucceededAt
-	}
-	return nil
-}
-
-// AttemptExpired records that the attempt was not completed in time, and counts as failed.
-type AttemptExpired struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifies the attempt.
-	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// When the expiry was detected (recorded time).
-	NoticedAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=noticed_at,json=noticedAt,proto3" json:"noticed_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *AttemptExpired) Reset() {
-	*x = AttemptExpired{}
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[3]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *AttemptExpired) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*AttemptExpired) ProtoMessage() {}
-
-func (x *AttemptExpired) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[3]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use AttemptExpired.ProtoReflect.Descriptor instead.
-func (*AttemptExpired) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP(), []int{3}
-}
-
-func (x *AttemptExpired) GetAttempt() string {
-	if x != nil {
-		return x.Attempt
-	}
-	return ""
-}
-
-func (x *AttemptExpired) GetNoticedAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.NoticedAt
 	}
 	return nil
 }
@@ -255,16 +90,14 @@ func (x *AttemptExpired) GetNoticedAt() *timestamppb.Timestamp {
 type AttemptWithdrawn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
-	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// When it was withdrawn (recorded time).
-	WithdrawnAt   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=withdrawn_at,json=withdrawnAt,proto3" json:"withdrawn_at,omitempty"`
+	Attempt       string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AttemptWithdrawn) Reset() {
 	*x = AttemptWithdrawn{}
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[4]
+	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -276,7 +109,7 @@ func (x *AttemptWithdrawn) String() string {
 func (*AttemptWithdrawn) ProtoMessage() {}
 
 func (x *AttemptWithdrawn) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[4]
+	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -289,7 +122,7 @@ func (x *AttemptWithdrawn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptWithdrawn.ProtoReflect.Descriptor instead.
 func (*AttemptWithdrawn) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP(), []int{4}
+	return file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *AttemptWithdrawn) GetAttempt() string {
@@ -299,39 +132,30 @@ func (x *AttemptWithdrawn) GetAttempt() string {
 	return ""
 }
 
-func (x *AttemptWithdrawn) GetWithdrawnAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.WithdrawnAt
-	}
-	return nil
-}
-
-// FailuresForgotten records that earlier failures no longer count, because the last attempt was long ago.
-type FailuresForgotten struct {
+// FailuresCleared records that the correct secret was given for a target.
+type FailuresCleared struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of failures.
-	Failures int32 `protobuf:"varint,1,opt,name=failures,proto3" json:"failures,omitempty"`
-	// When they were forgotten (recorded time).
-	ForgottenAt   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=forgotten_at,json=forgottenAt,proto3" json:"forgotten_at,omitempty"`
+	// HMAC-SHA-256 of the account and the factor.
+	Target        []byte `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *FailuresForgotten) Reset() {
-	*x = FailuresForgotten{}
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[5]
+func (x *FailuresCleared) Reset() {
+	*x = FailuresCleared{}
+	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *FailuresForgotten) String() string {
+func (x *FailuresCleared) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*FailuresForgotten) ProtoMessage() {}
+func (*FailuresCleared) ProtoMessage() {}
 
-func (x *FailuresForgotten) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[5]
+func (x *FailuresCleared) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -342,21 +166,60 @@ func (x *FailuresForgotten) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use FailuresForgotten.ProtoReflect.Descriptor instead.
-func (*FailuresForgotten) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP(), []int{5}
+// Deprecated: Use FailuresCleared.ProtoReflect.Descriptor instead.
+func (*FailuresCleared) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *FailuresForgotten) GetFailures() int32 {
+func (x *FailuresCleared) GetTarget() []byte {
 	if x != nil {
-		return x.Failures
+		return x.Target
 	}
-	return 0
+	return nil
 }
 
-func (x *FailuresForgotten) GetForgottenAt() *timestamppb.Timestamp {
+// FailuresExpired records that old failures no longer count.
+type FailuresExpired struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The attempts that began at or before this time have expired.
+	Cutoff        *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=cutoff,proto3" json:"cutoff,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailuresExpired) Reset() {
+	*x = FailuresExpired{}
+	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailuresExpired) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailuresExpired) ProtoMessage() {}
+
+func (x *FailuresExpired) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_accounts_source_v1_events_proto_msgTypes[3]
 	if x != nil {
-		return x.ForgottenAt
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailuresExpired.ProtoReflect.Descriptor instead.
+func (*FailuresExpired) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *FailuresExpired) GetCutoff() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Cutoff
 	}
 	return nil
 }
@@ -365,28 +228,17 @@ var File_cqrsflow_accounts_source_v1_events_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_accounts_source_v1_events_proto_rawDesc = "" +
 	"\n" +
-	"(cqrsflow/accounts/source/v1/events.proto\x12\x1bcqrsflow.accounts.source.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
+	"(cqrsflow/accounts/source/v1/events.proto\x12\x1bcqrsflow.accounts.source.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"w\n" +
 	"\fAttemptBegun\x12\x18\n" +
-	"\aattempt\x18\x01 \x01(\tR\aattempt\x125\n" +
-	"\bbegun_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\abegunAt\x129\n" +
-	"\n" +
-	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"b\n" +
-	"\rAttemptFailed\x12\x18\n" +
-	"\aattempt\x18\x01 \x01(\tR\aattempt\x127\n" +
-	"\tfailed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bfailedAt\"k\n" +
-	"\x10AttemptSucceeded\x12\x18\n" +
-	"\aattempt\x18\x01 \x01(\tR\aattempt\x12=\n" +
-	"\fsucceeded_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vsucceededAt\"e\n" +
-	"\x0eAttemptExpired\x12\x18\n" +
-	"\aattempt\x18\x01 \x01(\tR\aattempt\x129\n" +
-	"\n" +
-	"noticed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tnoticedAt\"k\n" +
+	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\fR\x06target\x125\n" +
+	"\bbegun_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\abegunAt\",\n" +
 	"\x10AttemptWithdrawn\x12\x18\n" +
-	"\aattempt\x18\x01 \x01(\tR\aattempt\x12=\n" +
-	"\fwithdrawn_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vwithdrawnAt\"n\n" +
-	"\x11FailuresForgotten\x12\x1a\n" +
-	"\bfailures\x18\x01 \x01(\x05R\bfailures\x12=\n" +
-	"\fforgotten_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vforgottenAtBbZ`github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
+	"\aattempt\x18\x01 \x01(\tR\aattempt\")\n" +
+	"\x0fFailuresCleared\x12\x16\n" +
+	"\x06target\x18\x01 \x01(\fR\x06target\"E\n" +
+	"\x0fFailuresExpired\x122\n" +
+	"\x06cutoff\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x06cutoffBbZ`github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_source_v1_events_proto_rawDescOnce sync.Once
@@ -400,29 +252,22 @@ func file_cqrsflow_accounts_source_v1_events_proto_rawDescGZIP() []byte {
 	return file_cqrsflow_accounts_source_v1_events_proto_rawDescData
 }
 
-var file_cqrsflow_accounts_source_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_cqrsflow_accounts_source_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_cqrsflow_accounts_source_v1_events_proto_goTypes = []any{
 	(*AttemptBegun)(nil),          // 0: cqrsflow.accounts.source.v1.AttemptBegun
-	(*AttemptFailed)(nil),         // 1: cqrsflow.accounts.source.v1.AttemptFailed
-	(*AttemptSucceeded)(nil),      // 2: cqrsflow.accounts.source.v1.AttemptSucceeded
-	(*AttemptExpired)(nil),        // 3: cqrsflow.accounts.source.v1.AttemptExpired
-	(*AttemptWithdrawn)(nil),      // 4: cqrsflow.accounts.source.v1.AttemptWithdrawn
-	(*FailuresForgotten)(nil),     // 5: cqrsflow.accounts.source.v1.FailuresForgotten
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*AttemptWithdrawn)(nil),      // 1: cqrsflow.accounts.source.v1.AttemptWithdrawn
+	(*FailuresCleared)(nil),       // 2: cqrsflow.accounts.source.v1.FailuresCleared
+	(*FailuresExpired)(nil),       // 3: cqrsflow.accounts.source.v1.FailuresExpired
+	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
 }
 var file_cqrsflow_accounts_source_v1_events_proto_depIdxs = []int32{
-	6, // 0: cqrsflow.accounts.source.v1.AttemptBegun.begun_at:type_name -> google.protobuf.Timestamp
-	6, // 1: cqrsflow.accounts.source.v1.AttemptBegun.expires_at:type_name -> google.protobuf.Timestamp
-	6, // 2: cqrsflow.accounts.source.v1.AttemptFailed.failed_at:type_name -> google.protobuf.Timestamp
-	6, // 3: cqrsflow.accounts.source.v1.AttemptSucceeded.succeeded_at:type_name -> google.protobuf.Timestamp
-	6, // 4: cqrsflow.accounts.source.v1.AttemptExpired.noticed_at:type_name -> google.protobuf.Timestamp
-	6, // 5: cqrsflow.accounts.source.v1.AttemptWithdrawn.withdrawn_at:type_name -> google.protobuf.Timestamp
-	6, // 6: cqrsflow.accounts.source.v1.FailuresForgotten.forgotten_at:type_name -> google.protobuf.Timestamp
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	4, // 0: cqrsflow.accounts.source.v1.AttemptBegun.begun_at:type_name -> google.protobuf.Timestamp
+	4, // 1: cqrsflow.accounts.source.v1.FailuresExpired.cutoff:type_name -> google.protobuf.Timestamp
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_cqrsflow_accounts_source_v1_events_proto_init() }
@@ -436,7 +281,7 @@ func file_cqrsflow_accounts_source_v1_events_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cqrsflow_accounts_source_v1_events_proto_rawDesc), len(file_cqrsflow_accounts_source_v1_events_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -22,31 +22,33 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// OpenAttempt is an attempt that has begun and is not completed.
-type OpenAttempt struct {
+// Attempt is an attempt that has failed, or is still in progress.
+type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
 	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// When it expires unless it is completed first.
-	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	// HMAC-SHA-256 of the account and the factor.
+	Target []byte `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	// When it began, or when a later attempt for the same target renewed it.
+	CountedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *OpenAttempt) Reset() {
-	*x = OpenAttempt{}
+func (x *Attempt) Reset() {
+	*x = Attempt{}
 	mi := &file_cqrsflow_accounts_source_v1_state_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *OpenAttempt) String() string {
+func (x *Attempt) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*OpenAttempt) ProtoMessage() {}
+func (*Attempt) ProtoMessage() {}
 
-func (x *OpenAttempt) ProtoReflect() protoreflect.Message {
+func (x *Attempt) ProtoReflect() protoreflect.Message {
 	mi := &file_cqrsflow_accounts_source_v1_state_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -58,21 +60,28 @@ func (x *OpenAttempt) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use OpenAttempt.ProtoReflect.Descriptor instead.
-func (*OpenAttempt) Descriptor() ([]byte, []int) {
+// Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
+func (*Attempt) Descriptor() ([]byte, []int) {
 	return file_cqrsflow_accounts_source_v1_state_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *OpenAttempt) GetAttempt() string {
+func (x *Attempt) GetAttempt() string {
 	if x != nil {
 		return x.Attempt
 	}
 	return ""
 }
 
-func (x *OpenAttempt) GetExpiresAt() *timestamppb.Timestamp {
+func (x *Attempt) GetTarget() []byte {
 	if x != nil {
-		return x.ExpiresAt
+		return x.Target
+	}
+	return nil
+}
+
+func (x *Attempt) GetCountedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CountedAt
 	}
 	return nil
 }
@@ -80,14 +89,8 @@ func (x *OpenAttempt) GetExpiresAt() *timestamppb.Timestamp {
 // SourceState is a source's row.
 type SourceState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of consecutive failures, including expired attempts.
-	Failures int32 `protobuf:"varint,1,opt,name=failures,proto3" json:"failures,omitempty"`
-	// The open attempts, oldest first. Each counts as failed.
-	Open []*OpenAttempt `protobuf:"bytes,2,rep,name=open,proto3" json:"open,omitempty"`
-	// When an attempt last began or failed.
-	CountedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
-	// When the next attempt may begin; unset if nothing delays it.
-	RetryAt       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`
+	// The attempts that count as failed, oldest first.
+	Attempts      []*Attempt `protobuf:"bytes,1,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -122,30 +125,9 @@ func (*SourceState) Descriptor() ([]byte, []int) {
 	return file_cqrsflow_accounts_source_v1_state_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *SourceState) GetFailures() int32 {
+func (x *SourceState) GetAttempts() []*Attempt {
 	if x != nil {
-		return x.Failures
-	}
-	return 0
-}
-
-func (x *SourceState) GetOpen() []*OpenAttempt {
-	if x != nil {
-		return x.Open
-	}
-	return nil
-}
-
-func (x *SourceState) GetCountedAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.CountedAt
-	}
-	return nil
-}
-
-func (x *SourceState) GetRetryAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.RetryAt
+		return x.Attempts
 	}
 	return nil
 }
@@ -154,17 +136,14 @@ var File_cqrsflow_accounts_source_v1_state_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_accounts_source_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"'cqrsflow/accounts/source/v1/state.proto\x12\x1bcqrsflow.accounts.source.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"b\n" +
-	"\vOpenAttempt\x12\x18\n" +
-	"\aattempt\x18\x01 \x01(\tR\aattempt\x129\n" +
+	"'cqrsflow/accounts/source/v1/state.proto\x12\x1bcqrsflow.accounts.source.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"v\n" +
+	"\aAttempt\x12\x18\n" +
+	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\fR\x06target\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xd9\x01\n" +
-	"\vSourceState\x12\x1a\n" +
-	"\bfailures\x18\x01 \x01(\x05R\bfailures\x12<\n" +
-	"\x04open\x18\x02 \x03(\v2(.cqrsflow.accounts.source.v1.OpenAttemptR\x04open\x129\n" +
-	"\n" +
-	"counted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\x125\n" +
-	"\bretry_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAtBbZ`github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
+	"counted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\"O\n" +
+	"\vSourceState\x12@\n" +
+	"\battempts\x18\x01 \x03(\v2$.cqrsflow.accounts.source.v1.AttemptR\battemptsBbZ`github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_source_v1_state_proto_rawDescOnce sync.Once
@@ -180,20 +159,18 @@ func file_cqrsflow_accounts_source_v1_state_proto_rawDescGZIP() []byte {
 
 var file_cqrsflow_accounts_source_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_cqrsflow_accounts_source_v1_state_proto_goTypes = []any{
-	(*OpenAttempt)(nil),           // 0: cqrsflow.accounts.source.v1.OpenAttempt
+	(*Attempt)(nil),               // 0: cqrsflow.accounts.source.v1.Attempt
 	(*SourceState)(nil),           // 1: cqrsflow.accounts.source.v1.SourceState
 	(*timestamppb.Timestamp)(nil), // 2: google.protobuf.Timestamp
 }
 var file_cqrsflow_accounts_source_v1_state_proto_depIdxs = []int32{
-	2, // 0: cqrsflow.accounts.source.v1.OpenAttempt.expires_at:type_name -> google.protobuf.Timestamp
-	0, // 1: cqrsflow.accounts.source.v1.SourceState.open:type_name -> cqrsflow.accounts.source.v1.OpenAttempt
-	2, // 2: cqrsflow.accounts.source.v1.SourceState.counted_at:type_name -> google.protobuf.Timestamp
-	2, // 3: cqrsflow.accounts.source.v1.SourceState.retry_at:type_name -> google.protobuf.Timestamp
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	2, // 0: cqrsflow.accounts.source.v1.Attempt.counted_at:type_name -> google.protobuf.Timestamp
+	0, // 1: cqrsflow.accounts.source.v1.SourceState.attempts:type_name -> cqrsflow.accounts.source.v1.Attempt
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_cqrsflow_accounts_source_v1_state_proto_init() }

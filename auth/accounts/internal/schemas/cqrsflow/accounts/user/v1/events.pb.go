@@ -121,7 +121,7 @@ type AttemptBegun struct {
 	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// The factor to verify: password, totp or recovery_code.
 	Factor string `protobuf:"bytes,2,opt,name=factor,proto3" json:"factor,omitempty"`
-	// Whether the device was known, so no delay applied.
+	// Whether the device was known. No delay applies to a password from a known device.
 	KnownDevice bool `protobuf:"varint,3,opt,name=known_device,json=knownDevice,proto3" json:"known_device,omitempty"`
 	// Where the request came from.
 	Origin *v1.Origin `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`

@@ -83,7 +83,9 @@ type OpenAttempt struct {
 	// The factor to verify: password, totp or recovery_code.
 	Factor string `protobuf:"bytes,2,opt,name=factor,proto3" json:"factor,omitempty"`
 	// When it expires unless it is completed first.
-	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	// SHA-256 of the device's token if the attempt is from a known device; otherwise empty.
+	KnownDevice   []byte `protobuf:"bytes,4,opt,name=known_device,json=knownDevice,proto3" json:"known_device,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -139,6 +141,13 @@ func (x *OpenAttempt) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *OpenAttempt) GetKnownDevice() []byte {
+	if x != nil {
+		return x.KnownDevice
+	}
+	return nil
+}
+
 // Guard counts the authentication attempts with one factor, in order to throttle them.
 type Guard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -146,7 +155,7 @@ type Guard struct {
 	Failures int32 `protobuf:"varint,1,opt,name=failures,proto3" json:"failures,omitempty"`
 	// The open attempts, oldest first. Each counts as failed.
 	Open []*OpenAttempt `protobuf:"bytes,2,rep,name=open,proto3" json:"open,omitempty"`
-	// When an attempt last began or failed.
+	// When an attempt last failed. For an expired attempt, this is when it began.
 	CountedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
 	// When the next attempt from an unknown device may begin; unset if nothing delays it.
 	RetryAt       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`
@@ -412,7 +421,9 @@ type Device struct {
 	// The device's name; may be empty.
 	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
 	// When it was remembered.
-	RememberedAt  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=remembered_at,json=rememberedAt,proto3" json:"remembered_at,omitempty"`
+	RememberedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=remembered_at,json=rememberedAt,proto3" json:"remembered_at,omitempty"`
+	// Number of consecutive failures from the device. At 10, it is treated as unknown until its next success.
+	Failures      int32 `protobuf:"varint,4,opt,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -466,6 +477,13 @@ func (x *Device) GetRememberedAt() *timestamppb.Timestamp {
 		return x.RememberedAt
 	}
 	return nil
+}
+
+func (x *Device) GetFailures() int32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
 }
 
 // UserState is a user's row.
@@ -707,12 +725,13 @@ var File_cqrsflow_accounts_user_v1_state_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_accounts_user_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"%cqrsflow/accounts/user/v1/state.proto\x12\x19cqrsflow.accounts.user.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"z\n" +
+	"%cqrsflow/accounts/user/v1/state.proto\x12\x19cqrsflow.accounts.user.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9d\x01\n" +
 	"\vOpenAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x16\n" +
 	"\x06factor\x18\x02 \x01(\tR\x06factor\x129\n" +
 	"\n" +
-	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xd1\x01\n" +
+	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12!\n" +
+	"\fknown_device\x18\x04 \x01(\fR\vknownDevice\"\xd1\x01\n" +
 	"\x05Guard\x12\x1a\n" +
 	"\bfailures\x18\x01 \x01(\x05R\bfailures\x12:\n" +
 	"\x04open\x18\x02 \x03(\v2&.cqrsflow.accounts.user.v1.OpenAttemptR\x04open\x129\n" +
@@ -732,11 +751,12 @@ const file_cqrsflow_accounts_user_v1_state_proto_rawDesc = "" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12\x1b\n" +
 	"\tlast_step\x18\x03 \x01(\x03R\blastStep\x129\n" +
 	"\n" +
-	"expires_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"w\n" +
+	"expires_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x93\x01\n" +
 	"\x06Device\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\fR\x06device\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12?\n" +
-	"\rremembered_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\frememberedAt\"\xeb\b\n" +
+	"\rremembered_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\frememberedAt\x12\x1a\n" +
+	"\bfailures\x18\x04 \x01(\x05R\bfailures\"\xeb\b\n" +
 	"\tUserState\x12=\n" +
 	"\x06status\x18\x01 \x01(\x0e2%.cqrsflow.accounts.user.v1.UserStatusR\x06status\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x120\n" +
