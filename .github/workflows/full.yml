@@ -16,8 +16,8 @@ jobs:
         part:
           [release, race, recovery, robustness, takeover, warm-stores, scale-out, keyed, acl, kafka3, three-brokers,
           broker-faults, late-requests,
-          erasure, topics, webhooks, jobs, commit, platforms, tiered, clients, browser, long-log, rebuilds, soak,
-          random, mutants, peers]
+          erasure, topics, webhooks, jobs, commit, platforms, tiered, clients, browser, backends, long-log, rebuilds,
+          soak, random, mutants, peers]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6

@@ -1,5 +1,6 @@
-// Package browser tests the console and the school's live roster in Chromium, against the whole program on embedded
-// servers. It is a module of its own, because nothing else needs the library that talks to the browser.
+// Package browser tests the console, the school's live roster and the gateway's custom backends in Chromium, against
+// the whole program on embedded servers. It is a module of its own, because nothing else needs the library that talks
+// to the browser.
 //
 // CQRSFLOW_BROWSER is the browser's program; without it, the tests are skipped. CQRSFLOW_AXE is axe.min.js of
 // the npm package axe-core, which checks whether people with disabilities can use a page; without it, that part is

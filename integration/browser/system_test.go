@@ -45,8 +45,8 @@ func start(t *testing.T) *system {
 	return startProgram(t, "./cmd/cqrsflow")
 }
 
-// startProgram is like start for another main package.
-func startProgram(t *testing.T, pkg string) *system {
+// startProgram is like start for another main package, or with additional flags.
+func startProgram(t *testing.T, pkg string, flags ...string) *system {
 	t.Helper()
 	dir := t.TempDir()
 	program := filepath.Join(dir, filepath.Base(pkg))
@@ -54,6 +54,7 @@ func startProgram(t *testing.T, pkg string) *system {
 	s := &system{t: t, data: filepath.Join(dir, "data")}
 	s.command = exec.Command(program, "dev", "--data", s.data, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0",
 		"--kafka", "127.0.0.1:0")
+	s.command.Args = append(s.command.Args, flags...)
 	s.command.Env = append(environ(), "CQRSFLOW_DEV_PASSWORD="+password)
 	out, err := s.command.StdoutPipe()
 	if err != nil {
