@@ -42,9 +42,9 @@ type Config struct {
 	// Authenticate is called concurrently. It is called again with the same request before each message of a live
 	// query, and the live query ends if the result differs.
 	//
-	// The principal's ID must be valid as a stream ID, so it cannot be an e-mail address. With [Tenants], the principal
-	// also needs a Tenant. Authentication grants no permissions: an action is denied unless a policy permits it (see
-	// [Policies]).
+	// The principal's ID must be valid as a stream ID, so it cannot be an e-mail address. It can have at most 16 roles.
+	// With [Tenants], the principal also needs a Tenant. Authentication grants no permissions: an action is denied
+	// unless a policy permits it (see [Policies]).
 	Authenticate func(*http.Request) (principal.Principal, error)
 	// PrincipalKeys are the keys that sign each command, so that the command processor can verify who sent it. The
 	// format is "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first. All

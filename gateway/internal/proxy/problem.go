@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // problem is an error in the form that callers receive. Problems of the backends have the same form.
@@ -14,10 +15,11 @@ var newProblem = httpserver.NewProblem
 
 // tokenRejected returns the 401 for a request whose token is not valid. Its WWW-Authenticate header instructs the
 // client to refresh the token (RFC 6750, 3.1).
-func tokenRejected() *problem {
-	return newProblem(http.StatusUnauthorized, "unauthenticated", "Unauthenticated",
-		"The access token is invalid, expired or revoked. Refresh it, or log in again.").
-		With("WWW-Authenticate", `Bearer error="invalid_token"`)
+func tokenRejected(cause error) *problem {
+	detail := authn.Explain(cause, "The access token is invalid or revoked. Refresh it, or log in again.")
+	return newProblem(http.StatusUnauthorized, "unauthenticated", "Unauthenticated", detail).
+		With("WWW-Authenticate", `Bearer error="invalid_token"`).
+		Because(cause)
 }
 
 // denied returns the 403 for a caller who has none of a route's roles. Naming the roles reveals nothing, because the

@@ -253,9 +253,9 @@ func (g *Gateway) authenticate(call *call) error {
 	_, token, _ := strings.Cut(call.r.Header.Get("Authorization"), " ")
 	switch {
 	case errors.Is(err, authn.ErrUnauthenticated) && token != "":
-		return tokenRejected().Because(err)
+		return tokenRejected(err)
 	case errors.Is(err, authn.ErrUnauthenticated), isVisitor && !call.route.Open:
-		return httpserver.Unauthenticated().Because(err)
+		return authn.Unauthenticated(err)
 	case err != nil: // callers that cannot be identified are rejected
 		return httpserver.Unavailable("The caller cannot be authenticated at present; nothing was done.").Because(err)
 	}

@@ -86,5 +86,5 @@ func TestAFilterWithTooManyValuesGetsAReason(t *testing.T) {
 		t.Error(got)
 	}
 
-	f.send("GET", "/", "", "Cookie", strings.Repeat("x", 33<<10)).expectProblem(t, 431, "malformed_request")
+	f.send("GET", "/", "", "Cookie", strings.Repeat("x", 65<<10)).expectProblem(t, 431, "malformed_request")
 }

@@ -45,13 +45,16 @@ func (s *Server) authenticate(call *Call, route *Route) error {
 	return nil
 }
 
-// unauthenticated returns a problem with the status 401. The cause is logged, but not sent to the caller.
+// unauthenticated returns a problem with the status 401. The cause is logged. The caller learns only its
+// authn.Reason.
 func (s *Server) unauthenticated(cause error) error {
 	if s.cfg.ForeignLogin {
-		return &CausedProblem{Problem: NewProblem(CodeUnauthenticated, "You are not logged in."), Cause: cause}
+		p := NewProblem(CodeUnauthenticated, authn.Explain(cause, "You are not logged in."))
+		return &CausedProblem{Problem: p, Cause: cause}
 	}
 
-	p := NewProblem(CodeUnauthenticated, "This needs a valid access token, sent as Authorization: Bearer …")
+	detail := authn.Explain(cause, "This needs a valid access token, sent as Authorization: Bearer …")
+	p := NewProblem(CodeUnauthenticated, detail)
 	return &CausedProblem{Problem: p.WithHeader("WWW-Authenticate", `Bearer realm="cqrsflow"`), Cause: cause}
 }
 

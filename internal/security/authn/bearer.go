@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Verifier checks the access tokens of one kind, such as the tokens of an OpenID Connect provider.
@@ -94,6 +96,12 @@ func (c *Chain) login(r *http.Request, tokenErr error) (Caller, error) {
 		}
 	}
 
+	// Such a principal could not be signed, so its commands would fail, and backends would take it for anonymous.
+	if roles := slices.Compact(slices.Sorted(slices.Values(identified.Roles))); len(roles) > signature.MaxRoles {
+		reason := fmt.Sprintf("it gives the user %d roles, and at most %d are allowed", len(roles), signature.MaxRoles)
+		return Caller{}, Reject("Config.Authenticate must return only the roles that policies use: %w", Reason(reason))
+	}
+
 	if identified.Tenant != "" {
 		if err := event.CheckTenant(identified.Tenant); err != nil {
 			return Caller{}, Reject("Config.Authenticate: %w", err)
@@ -110,12 +118,12 @@ func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 		return Caller{}, ErrNoCredentials
 	}
 	if len(values) > 1 {
-		return Caller{}, Reject("the request has %d Authorization headers", len(values))
+		return Caller{}, Reject("%w", Reason("the request has more than one Authorization header"))
 	}
 
 	token := bearerToken(r)
 	if token == "" {
-		return Caller{}, Reject("the Authorization header has no bearer token")
+		return Caller{}, Reject("%w", Reason("the Authorization header must have the form Bearer TOKEN"))
 	}
 
 	tokenHash := sha256.Sum256([]byte(token))
@@ -126,17 +134,20 @@ func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 		return Caller{}, Reject("the token is not the operator's")
 	}
 
-	var rejections []error
+	var rejection error
 	for _, verifier := range c.cfg.Verifiers {
 		caller, err := verifier.Verify(ctx, secret.Of(token))
 		if !errors.Is(err, ErrUnauthenticated) {
 			return caller, err
 		}
 
-		rejections = append(rejections, err)
+		// Only the verifier of the token's issuer knows what is wrong with the token.
+		if rejection == nil || errors.Is(rejection, ErrUnknownIssuer) {
+			rejection = err
+		}
 	}
 
-	return Caller{}, errors.Join(rejections...)
+	return Caller{}, rejection
 }
 
 // bearerToken returns the token in a request's Authorization header, or "".

@@ -148,8 +148,16 @@ func (p *Provider) complete(claims *Claims, head header, raw map[string]any) err
 		return reject("%s", reason)
 	}
 
+	// Entra ID replaces more than 200 groups with a link (a distributed claim; OpenID Connect Core, 5.6.2). Without the
+	// roles, the user would get an unexplained 403, and would escape the policies that forbid something to a role.
+	rolesClaim := findClaim(raw, p.RolesClaim)
+	if rolesClaim == nil && findClaim(raw, "_claim_names."+p.RolesClaim) != nil {
+		return reject("its issuer has replaced the claim %s with a link, probably because the user has too many "+
+			"groups; let the issuer include only the groups of this application", p.RolesClaim)
+	}
+
 	claims.Subject = p.userID(claims.Subject)
-	for _, name := range p.roleNames(findClaim(raw, p.RolesClaim)) {
+	for _, name := range p.roleNames(rolesClaim) {
 		if role, ok := p.Roles[name]; ok {
 			claims.Roles = append(claims.Roles, role)
 		}

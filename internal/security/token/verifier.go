@@ -16,16 +16,18 @@ import (
 	"github.com/lestrrat-go/jwx/v3/jwt"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // ErrRejected means that a token is not a valid access token for this application at this time. It wraps
-// event.ErrInvalid. The details in the message are for logs and never quote the token. A client only learns that the
-// token is invalid.
+// event.ErrInvalid. The message is for logs and never quotes the token. If the client can fix the problem, the error
+// also wraps an authn.Reason.
 var ErrRejected = fmt.Errorf("%w: access token", event.ErrInvalid)
 
-// maxToken is the maximum length of an access token, in bytes.
-const maxToken = 8 << 10
+// maxToken is the maximum length of an access token, in bytes. Providers list a user's groups in the token, and 200
+// groups take about 11 kB. The limit is half of what package httpserver accepts for all headers of a request.
+const maxToken = 32 << 10
 
 // Source finds a public key by its ID. The error wraps event.ErrNotFound if there is no such key. Any other error means
 // that the source cannot determine whether the key exists.
@@ -149,7 +151,7 @@ func (v *Verifier) parse(ctx context.Context, token string) (*verifiedToken, err
 	issuerName, _ := rawClaims["iss"].(string) // not verified yet: it only selects the keys
 	issuer, ok := v.issuers[issuerName]
 	if !ok {
-		return nil, reject("its issuer is %q, which is not configured", truncate(issuerName))
+		return nil, fmt.Errorf("%w: %w: %q", ErrRejected, authn.ErrUnknownIssuer, truncate(issuerName))
 	}
 
 	key, err := v.findKey(ctx, issuerName, head.KeyID)
@@ -176,6 +178,12 @@ func (v *Verifier) parse(ctx context.Context, token string) (*verifiedToken, err
 	switch {
 	case errors.Is(err, jwt.InvalidAudienceError()):
 		return nil, reject("its audience is %.200q, not %q", rawClaims["aud"], issuer.audience)
+	case errors.Is(err, jwt.TokenExpiredError()):
+		return nil, reject("it has expired; refresh it, or log in again")
+	case errors.Is(err, jwt.TokenNotYetValidError()), errors.Is(err, jwt.InvalidIssuedAtError()):
+		return nil, reject("its claim nbf or iat is in the future; check the clock of its issuer")
+	case errors.Is(err, jwt.MissingRequiredClaimError()):
+		return nil, reject("it lacks one of the claims exp, iat and sub")
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
@@ -262,12 +270,17 @@ var forbiddenHeaders = []string{"crit", "jwk", "jku", "x5u", "x5c", "b64", "zip"
 // decodeUnverified returns the header and the claims of a token without verifying them. It checks the token's format
 // before any library reads the token.
 func decodeUnverified(raw string) (head header, claims map[string]any, err error) {
+	if len(raw) > maxToken {
+		return head, nil, reject("it has %d bytes, and at most %d are allowed; let its issuer include fewer groups "+
+			"or other claims", len(raw), maxToken)
+	}
+
 	parts := strings.Split(raw, ".")
-	if len(raw) > maxToken || len(parts) != 3 {
-		return head, nil, reject("it is not a JWT, or is longer than %d bytes", maxToken)
+	if len(parts) != 3 {
+		return head, nil, reject("it is not a signed JWT")
 	}
 	if strings.ContainsFunc(raw, isInvalidTokenChar) { // libraries trim spaces
-		return head, nil, reject("it is not base64url")
+		return head, nil, reject("it has characters other than those of base64url, such as spaces or quotes")
 	}
 
 	var members map[string]any
@@ -288,7 +301,7 @@ func decodeUnverified(raw string) (head header, claims map[string]any, err error
 	head.Type, _ = members["typ"].(string)
 	head.KeyID, _ = members["kid"].(string)
 	if head.KeyID == "" {
-		return head, nil, reject("it names no key")
+		return head, nil, reject("its header names no key (kid)")
 	}
 
 	return head, claims, nil
@@ -301,9 +314,9 @@ func isInvalidTokenChar(r rune) bool {
 	return !isLetter && !isDigit && r != '-' && r != '_' && r != '.'
 }
 
-// reject returns an error that wraps ErrRejected.
+// reject returns an error that wraps ErrRejected, with a reason that the client may learn.
 func reject(format string, args ...any) error {
-	return fmt.Errorf("%w: "+format, append([]any{ErrRejected}, args...)...)
+	return fmt.Errorf("%w: %w", ErrRejected, authn.Reason(fmt.Sprintf(format, args...)))
 }
 
 // truncate shortens untrusted text for an error message.

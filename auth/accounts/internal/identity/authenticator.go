@@ -40,11 +40,12 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 	switch {
 	case errors.Is(err, token.ErrRejected):
 		// The caller may be authenticated in another way, for example as a service, and then has no account.
-		if ctx, err := s.cfg.Authenticate(r); err == nil && principal.FromContext(ctx).Session == "" {
+		ctx, err := s.cfg.Authenticate(r)
+		if err == nil && principal.FromContext(ctx).Session == "" {
 			return nil, accountRequired()
 		}
 
-		return nil, httpserver.Unauthenticated()
+		return nil, authn.Unauthenticated(err)
 	case err != nil:
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func (s *Service) authorizeRead(c *call) error {
 	case errors.Is(err, event.ErrUnavailable):
 		return err
 	case err != nil:
-		return httpserver.Unauthenticated()
+		return authn.Unauthenticated(err)
 	}
 
 	// Roles within a tenant do not count, because the administrator of a tenant does not administer all users.

@@ -28,6 +28,8 @@ var loginMessages = map[string]string{
 	"late":    "The login took too long, or was started in another browser. Try again.",
 	"refused": "The login has failed. The reason is in the console's log.",
 	"gone":    "Your account has been deleted.",
+	"large": "Your provider's token is too large, probably because you are in many groups. Ask its administrator " +
+		"to include fewer groups in the token.",
 	"cookie": "Your browser has not stored the session cookie. Use https or http://localhost; Safari always " +
 		"needs https.",
 }

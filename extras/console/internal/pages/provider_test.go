@@ -173,6 +173,27 @@ func TestLoginWithAProvider(t *testing.T) {
 	}
 }
 
+// The cookies of the largest tokens leave room for other headers within the server's limit of 64 KiB.
+func TestLoginWithLargeTokens(t *testing.T) {
+	p, b := withIDP(t)
+	p.access = strings.Repeat("x", 33_000)
+	page := b.get("/console/with/idp?code=c&state=" + p.begin(t, b, "").Get("state"))
+	expectPage(t, b.get(page.to()), http.StatusOK, "token is too large")
+
+	p.access = strings.Repeat("x", 32_000)
+	b.get("/console/with/idp?code=c&state=" + p.begin(t, b, "").Get("state"))
+	expectPage(t, b.get("/console/experiments"), http.StatusOK, "Ada")
+
+	size := 0
+	for name, cookie := range b.cookies {
+		size += len(name) + len(cookie.Value)
+	}
+
+	if size > 48<<10 {
+		t.Errorf("the cookies have %d bytes, want at most 48 KiB", size)
+	}
+}
+
 // A copy of the cookie does not outlive the logout.
 func TestLogoutFromAProvider(t *testing.T) {
 	p, b := withIDP(t)

@@ -3,6 +3,7 @@ package pages
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -192,8 +193,20 @@ type tokens struct {
 	Challenge    string
 }
 
+// maxTokens limits the size of both tokens together, in bytes. The cookies are a third larger. If they exceeded the
+// server's limit for headers, all requests of the browser would fail, even the one to log out.
+const maxTokens = 32 << 10
+
+// errTokensTooLarge means that a provider's tokens exceed maxTokens.
+var errTokensTooLarge = errors.New("the tokens are too large for cookies")
+
 // setTokens stores new tokens in the session, and loads the user that they belong to.
 func (c *call) setTokens(issued *tokens) error {
+	if size := len(issued.AccessToken) + len(issued.RefreshToken); size > maxTokens {
+		return fmt.Errorf("%w: %w: they have %d bytes, and at most %d are allowed",
+			errSessionEnded, errTokensTooLarge, size, maxTokens)
+	}
+
 	next := session{
 		Access:  issued.AccessToken,
 		Refresh: issued.RefreshToken,

@@ -101,7 +101,7 @@ func (c *call) requestAsUser(method, path string, in, out any, header ...string)
 		case !errors.As(err, &rejection) || rejection.Code != "unauthenticated":
 			return responseHeader, err
 		case c.refreshed: // new tokens do not help, because the session has ended
-			return responseHeader, errSessionEnded
+			return responseHeader, fmt.Errorf("%w: %s", errSessionEnded, rejection.Detail)
 		}
 
 		// The API rejected the token before it did anything, for example because the user has lost a role. New tokens
