@@ -18,10 +18,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/gateway/internal/counters"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
@@ -44,9 +46,10 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name: role,
-		Role: config.Role{Name: role, Public: true},
-		Open: open,
+		Name:   role,
+		Role:   config.Role{Name: role, Public: true},
+		Open:   open,
+		Doctor: doctor,
 		Settings: config.Section{
 			Title:  "Gateway",
 			Struct: c,
@@ -58,16 +61,39 @@ func (c Config) Part() cqrsflow.Part {
 
 const role = "gateway"
 
-func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
-	if !env.Has(role) {
-		return program.Extension{}, nil
+func open(ctx context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	var extension program.Extension
+	if migratesCounters(env.Settings) {
+		names := pg.Names{Prefix: env.Settings.General.Prefix}
+		extension.Connect = func(ctx context.Context) ([]string, error) {
+			return nil, counters.Migrate(ctx, env.Settings.Postgres.Database(), names)
+		}
 	}
 
-	return program.Extension{Front: front}, nil
+	if !env.Has(role) {
+		return extension, nil
+	}
+
+	table, err := readRoutes(prog, env.Settings)
+	if err != nil {
+		return program.Extension{}, err
+	}
+
+	shared, err := openCounters(ctx, env, table)
+	if err != nil {
+		return program.Extension{}, err
+	}
+
+	extension.Front = func(services *program.Services, local map[string]http.Handler) (http.Handler, error) {
+		return front(services, local, table, shared)
+	}
+	return extension, nil
 }
 
 // front returns the gateway, which stands in front of the other roles, in this process and in others.
-func front(services *program.Services, local map[string]http.Handler) (http.Handler, error) {
+func front(
+	services *program.Services, local map[string]http.Handler, table proxy.Table, shared proxy.SharedCounters,
+) (http.Handler, error) {
 	c := config.Of[Config](services.Settings)
 	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "cqrsflow_gateway_request_seconds",
@@ -75,12 +101,13 @@ func front(services *program.Services, local map[string]http.Handler) (http.Hand
 		Buckets: metrics.DurationBuckets,
 	}, []string{"route", "method", "status"})
 	proxyConfig := proxy.Config{
-		Table:         routes(services.Program).WithBodies(int64(services.Settings.Roles.MaxBody)),
+		Table:         table,
 		Backends:      backends(local, c, services.Keys),
 		Origins:       services.Settings.Roles.Origins,
 		Proxies:       services.Proxies(),
 		Authenticator: services.Authenticator,
 		Limiter:       limit.New(nil),
+		Counters:      shared,
 		Streams:       services.Streams,
 		Tracer:        services.Tracer,
 		Logger:        services.Log,
@@ -88,15 +115,6 @@ func front(services *program.Services, local map[string]http.Handler) (http.Hand
 			requests.WithLabelValues(a.Route, a.Method, strconv.Itoa(a.Status)).Observe(a.Took.Seconds())
 		},
 	}
-	if c.Routes != "" {
-		t, err := proxy.ReadTable(c.Routes)
-		if err != nil {
-			return nil, err
-		}
-
-		proxyConfig.Table = t.Over(proxyConfig.Table)
-	}
-
 	if err := checkBackendKeys(services.Keys, proxyConfig.Table.Backends); err != nil {
 		return nil, fmt.Errorf("%s: %w", c.Routes, err)
 	}
@@ -109,6 +127,27 @@ func front(services *program.Services, local map[string]http.Handler) (http.Hand
 	services.Group.Defer("connections to backends", g.Close)
 	services.Ops.Register(role, func() (bool, string) { return true, strconv.Itoa(len(g.Routes())) + " routes" })
 	return g, services.Register(requests)
+}
+
+// readRoutes returns the routes of the routes file, if there is one, and the built-in routes.
+func readRoutes(prog *program.Program, settings *config.Settings) (proxy.Table, error) {
+	builtin := routes(prog).WithBodies(int64(settings.Roles.MaxBody))
+	path := config.Of[Config](settings).Routes
+	if path == "" {
+		return builtin, nil
+	}
+
+	custom, err := proxy.ReadTable(path)
+	if err != nil {
+		return proxy.Table{}, err
+	}
+
+	if shared := custom.SharedLimits(); len(shared) > 0 && !settings.Has("postgres.url") {
+		return proxy.Table{}, fmt.Errorf("%w: %s: the limit %s is shared, which needs PostgreSQL: set %s",
+			event.ErrConfig, path, shared[0], settings.Name("postgres.url"))
+	}
+
+	return custom.Over(builtin), nil
 }
 
 // routes returns the routes of the core, the features and the application.

@@ -38,14 +38,17 @@ func (n Names) Meta() string { return n.Of("meta") }
 // Accounts returns the schema with the users' accounts.
 func (n Names) Accounts() string { return n.Of("accounts") }
 
+// Limits returns the schema with the counters of the gateway's shared rate limits.
+func (n Names) Limits() string { return n.Of("limits") }
+
 // Version returns the schema with the tables of a read model's version, such as "cqrsflow_orders_v1".
 func (n Names) Version(model string, version int) string {
 	return n.Of(fmt.Sprintf("%s_v%d", model, version))
 }
 
-// SQL returns a statement with the quoted names of the schemas in place of {views}, {meta} and {accounts}.
+// SQL returns a statement with the quoted names of the schemas in place of {views}, {meta}, {accounts} and {limits}.
 func (n Names) SQL(statement string) string {
-	for _, suffix := range [...]string{"views", "meta", "accounts"} {
+	for _, suffix := range [...]string{"views", "meta", "accounts", "limits"} {
 		placeholder := "{" + suffix + "}"
 		if strings.Contains(statement, placeholder) {
 			statement = strings.ReplaceAll(statement, placeholder, pgx.Identifier{n.Of(suffix)}.Sanitize())

@@ -62,6 +62,8 @@ type entry struct {
 	// length is the length of the limit's window. If it changes, the entry starts again from zero.
 	length time.Duration
 	window window
+	// blockedUntil is the time until which all requests are rejected. See Limiter.Block.
+	blockedUntil time.Duration
 }
 
 // New returns a Limiter. If clock is nil, it uses time.Now.
@@ -84,7 +86,7 @@ func (l *Limiter) Take(key string, limit Limit, n int) (Decision, error) {
 	}
 
 	now := l.clock().Sub(l.began) // monotonic, so a change of the system clock has no effect
-	s := &l.shards[maphash.String(l.seed, key)%uint64(len(l.shards))]
+	s := l.shardOf(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e, err := s.entry(key, limit.Window, now)
@@ -92,9 +94,31 @@ func (l *Limiter) Take(key string, limit Limit, n int) (Decision, error) {
 		return Decision{}, err
 	}
 
+	if now < e.blockedUntil {
+		return Decision{Limit: limit.Requests, Reset: e.blockedUntil - now}, nil
+	}
+
 	d := Decision{Limit: limit.Requests}
 	d.Allowed, d.Remaining, d.Reset = e.window.take(now, e.length, limit.Requests, n)
 	return d, nil
+}
+
+// Block is for n requests that Take has allowed, but that a shared limit has rejected. It removes them from the count,
+// because rejected requests do not count, and rejects all requests for the key for the given time, so that they need
+// not be counted in the shared limit. The time must not be longer than the limit's window.
+func (l *Limiter) Block(key string, n int, duration time.Duration) {
+	now := l.clock().Sub(l.began)
+	s := l.shardOf(key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entries[key]; e != nil {
+		e.window.remove(n)
+		e.blockedUntil = now + duration
+	}
+}
+
+func (l *Limiter) shardOf(key string) *shard {
+	return &l.shards[maphash.String(l.seed, key)%uint64(len(l.shards))]
 }
 
 // entry returns the entry of a key, and creates it if necessary. The caller must hold the shard's lock.

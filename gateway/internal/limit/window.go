@@ -59,6 +59,17 @@ func (w *window) take(now, length time.Duration, limit, n int) (allowed bool, re
 	return allowed, max(0, limit-w.sum), max(0, reset)
 }
 
+// remove removes the n requests that were counted last.
+func (w *window) remove(n int) {
+	for slot := w.newest; slot >= max(0, w.newest-slots) && n > 0; slot-- {
+		count := &w.counts[slot%(slots+1)]
+		removed := min(n, int(*count))
+		*count -= int32(removed)
+		w.sum -= removed
+		n -= removed
+	}
+}
+
 // idle reports whether all counted requests have expired at the time now.
 func (w *window) idle(now, length time.Duration) bool {
 	return int64(now/slotLength(length))-w.newest > slots

@@ -41,6 +41,7 @@ func (f *fileParser) limit(key, n *yaml.Node) {
 	f.fields(n, "the limit "+key.Value, map[string]func(*yaml.Node){
 		"requests": scalarReader(f, &routeLimit.Requests, "requests", parseIntBetween(1, maxLimitRequests)),
 		"window":   scalarReader(f, &routeLimit.Window, "window", parseDuration),
+		"shared":   scalarReader(f, &routeLimit.Shared, "shared", parseBool),
 		"by": scalarReader(f, &routeLimit.By, "by", func(s string) (string, error) {
 			if choices := []string{ByPrincipal, ByAddress, ByRoute}; !slices.Contains(choices, s) {
 				return "", fmt.Errorf("must be one of %s", strings.Join(choices, ", "))

@@ -31,6 +31,8 @@ type Config struct {
 	Unguarded bool
 	// Limiter counts requests. If it is nil, there are no limits.
 	Limiter *limit.Limiter
+	// Counters counts the requests of shared limits. If it is nil, they are only counted by Limiter.
+	Counters SharedCounters
 	// Streams limits and checks server-sent events and WebSockets. If it is nil, the defaults of package sse apply.
 	Streams *sse.Streams
 	// Proxies are the trusted proxies in front of the gateway.
@@ -108,6 +110,7 @@ func (g *Gateway) add(cfg Route) error {
 	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
 	cfg.MaxBody = cmp.Or(cfg.MaxBody, DefaultMaxBody)
 	cfg.source = cmp.Or(cfg.source, "gateway")
+	cfg.Limits = localLimitsFirst(cfg.Limits)
 	rt := &route{Route: cfg, backend: g.backends[cfg.Backend]}
 	if err := cfg.check(); err != nil {
 		return fmt.Errorf("%w: %s: %w", event.ErrConfig, cfg.source, err)

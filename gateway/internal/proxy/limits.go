@@ -32,9 +32,14 @@ func (g *Gateway) checkLimits(call *call, w http.ResponseWriter, byPrincipal boo
 
 // take counts n requests against a limit, and reports the result in the header.
 func (g *Gateway) take(call *call, routeLimit *RouteLimit, header http.Header, n int) error {
-	decision, err := g.cfg.Limiter.Take(call.limitKey(routeLimit), routeLimit.Limit, n)
+	key := call.limitKey(routeLimit)
+	decision, err := g.cfg.Limiter.Take(key, routeLimit.Limit, n)
 	if err != nil {
 		return unavailable().Because(fmt.Errorf("count against the limit %s: %w", routeLimit.Name, err))
+	}
+
+	if decision.Allowed && routeLimit.Shared && g.cfg.Counters != nil {
+		decision = g.takeShared(call.r.Context(), key, routeLimit.Limit, n, decision)
 	}
 
 	setLimitHeaders(header, routeLimit, decision)

@@ -71,6 +71,8 @@ type RouteLimit struct {
 	limit.Limit
 	// By is ByPrincipal, ByAddress or ByRoute.
 	By string
+	// Shared means that the limit holds across all gateways, if they have Config.Counters.
+	Shared bool
 }
 
 // These are the values of RouteLimit.By. With ByPrincipal, anonymous callers are counted by address.

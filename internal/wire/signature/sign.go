@@ -67,6 +67,13 @@ func ParseKeyring(text string) (*Keyring, error) {
 	return newKeyring(keys)
 }
 
+// DeriveKey returns a key of 32 bytes for another purpose. It changes with the current key, and reveals nothing about
+// that key.
+func (k *Keyring) DeriveKey(purpose string) []byte {
+	_, current := k.keys.Current()
+	return secret.DeriveKey(current, purpose)
+}
+
 // Sign returns the value of the header cqrs-auth for the command m, sent by p. The signature expires at the given time,
 // with microsecond precision. The roles are sorted and deduplicated. Errors wrap [event.ErrInvalid].
 //

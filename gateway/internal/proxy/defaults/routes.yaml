@@ -5,7 +5,8 @@ limits:
   requests: {requests: 1000, window: 1s, by: principal}
   # The lines of batches, which do not use up a caller's other requests.
   lines: {requests: 1000, window: 1s, by: principal}
-  guesses: {requests: 300, window: 1m, by: address}
+  # Logins and other requests that try a secret. More gateways must not give an attacker more attempts.
+  guesses: {requests: 300, window: 1m, by: address, shared: true}
   # Each refresh is a write. Many people may share an address.
   refreshes: {requests: 1200, window: 1m, by: address}
 

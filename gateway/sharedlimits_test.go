@@ -1,0 +1,64 @@
+package gateway
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+// gatewayProcess returns a program with a gateway, and the settings of a process with only that role.
+func gatewayProcess(t *testing.T, parts ...cqrsflow.Part) (*program.Program, *config.Settings) {
+	t.Helper()
+	prog, err := program.New(append(parts, cqrsflow.Aggregate(order.Aggregate), Part())...)
+	require.NoError(t, err)
+
+	settings, err := config.Load(config.Input{Schema: prog.Schema})
+	require.NoError(t, err)
+	settings.Roles.Roles = []string{role}
+	return prog, settings
+}
+
+func TestGuessesIsTheOnlySharedBuiltInLimit(t *testing.T) {
+	prog, _ := gatewayProcess(t, accounts.Part())
+	assert.Equal(t, []string{"guesses"}, routes(prog).SharedLimits())
+
+	prog, _ = gatewayProcess(t)
+	assert.Empty(t, routes(prog).SharedLimits(), "without accounts")
+}
+
+func TestASharedLimitInAFileNeedsADatabase(t *testing.T) {
+	prog, settings := gatewayProcess(t)
+	path := filepath.Join(t.TempDir(), "routes.yaml")
+	require.NoError(t, os.WriteFile(path, []byte(`
+limits: {invoices: {requests: 10, window: 1m, shared: true}}
+routes: [{get: /invoices, backend: api, limits: [invoices]}]`), 0o600))
+	config.Of[Config](settings).Routes = path
+
+	_, err := readRoutes(prog, settings)
+	assert.ErrorIs(t, err, event.ErrConfig)
+	assert.ErrorContains(t, err, "the limit invoices is shared, which needs PostgreSQL")
+}
+
+func TestDoctorReportsAFallback(t *testing.T) {
+	const fallback = `each gateway counts the limits "guesses" separately`
+	prog, settings := gatewayProcess(t, accounts.Part())
+	diagnosis, err := doctor(t.Context(), prog, settings)
+	require.NoError(t, err)
+	require.Len(t, diagnosis.Notes, 1)
+	assert.Contains(t, diagnosis.Notes[0], fallback)
+
+	settings.Postgres.URL = "postgres://nobody@127.0.0.1:1/none"
+	_, err = doctor(t.Context(), prog, settings)
+	assert.ErrorIs(t, err, event.ErrUnavailable)
+	assert.ErrorContains(t, err, fallback)
+}
