@@ -140,6 +140,7 @@ nav:
           - runbook/disk-full.md
           - runbook/foreign-records.md
           - runbook/gateway.md
+          - runbook/limits-fall-back.md
           - runbook/torn-transaction.md
           - runbook/missing-keys.md
           - runbook/no-pods.md

@@ -26,6 +26,7 @@ func metrics(t *testing.T) map[string]bool {
 		"consumers/server/metrics.go",
 		"internal/app/metrics.go",
 		"gateway/gateway.go",
+		"gateway/sharedlimits.go",
 		"internal/app/workers.go",
 		"consumers/connectors/inbound/internal/engine/metrics.go",
 		"extras/personaldata/internal/keystore/health.go",

@@ -274,7 +274,7 @@ roles:
     enabled: true
     # Stateless.
     kind: Deployment
-    # As for command. It checks in PostgreSQL whether sessions have ended.
+    # As for command. It uses PostgreSQL to check sessions, and to count shared rate limits.
     needs: [postgres, principals]
     # Whether it serves HTTP: it then has a Service and, if enabled, an Ingress.
     http: true

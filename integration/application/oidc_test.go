@@ -145,7 +145,7 @@ func checkLargeTokensWork(t *testing.T, idp *provider, url string) {
 		assert.JSONEq(t, `["clerk"]`, gjson.Get(body, "roles").Raw)
 
 		id := fmt.Sprint("o-", groups)
-		live := livetest.Open(t, http.StatusOK, url+"/v1/orders", "Authorization", authorization)
+		live := livetest.Open(t, http.StatusOK, url+"/v1/orders", "Authorization: "+authorization)
 		status, body = sendAuthorized(t, url+"/v1/orders/"+id+"/place", authorization, place)
 		require.Less(t, status, http.StatusAccepted, body)
 		live.Until(t, id)

@@ -115,10 +115,11 @@ func (c *cluster) newGateway(url string, timeout time.Duration) gateway {
 	table, err := proxy.ParseTable("routes.yaml", []byte(routes))
 	require.NoError(c.t, err)
 
+	backend := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	began := time.Now()
 	handler, err := proxy.New(proxy.Config{
 		Table:     table,
-		Backends:  []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}},
+		Backends:  []proxy.Backend{{Name: "one", Handler: backend}},
 		Unguarded: true,
 		Limiter:   limit.New(func() time.Time { return began.Add(time.Duration(c.elapsed.Load())) }),
 		Counters:  store,

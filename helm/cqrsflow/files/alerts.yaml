@@ -152,6 +152,12 @@ CqrsflowGatewaySlow:
   severity: warning
   summary: '{{ "5% of the requests to the gateway route {{ $labels.route }} take more than {{ $value | humanizeDuration }}" }}'
   runbook: gateway
+CqrsflowLimitsFallBack:
+  expr: sum by (namespace) (rate(cqrsflow_gateway_limit_fallbacks_total[5m])) > 0
+  for: 10m
+  severity: warning
+  summary: 'the gateways cannot count shared rate limits in PostgreSQL, so each applies them separately'
+  runbook: limits-fall-back
 CqrsflowWorkerFails:
   expr: sum by (namespace, worker) (rate(cqrsflow_worker_failures_total[5m])) > 0
   for: 15m

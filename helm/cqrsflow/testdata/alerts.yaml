@@ -151,6 +151,13 @@ tests:
       - {series: 'cqrsflow_gateway_request_seconds_bucket{namespace="n",route="a",le="+Inf"}', values: '0+100x100'}
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="CqrsflowGatewayErrors"}', value: 1}, {labels: '{alertname="CqrsflowGatewaySlow"}', value: 1}]}
+  - name: shared limits fall back for long in one namespace, and once in another
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_gateway_limit_fallbacks_total{namespace="long",pod="g-0"}', values: '0+5x100'}
+      - {series: 'cqrsflow_gateway_limit_fallbacks_total{namespace="once",pod="g-0"}', values: '0x35 50x65'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, namespace) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="CqrsflowLimitsFallBack",namespace="long"}', value: 1}]}
   - name: a hundredth fails, and all are fast
     interval: 30s
     input_series:

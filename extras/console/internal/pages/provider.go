@@ -184,8 +184,8 @@ func (c *call) setLoginCookie(value string, maxAgeSeconds int) {
 	})
 }
 
-// failLogin logs why a login with a provider has failed, and redirects to the login page. That page shows the reason only
-// if the tokens are too large, because that affects only some users.
+// failLogin logs why a login with a provider has failed, and redirects to the login page. That page shows the reason
+// only if the tokens are too large, because that affects only some users.
 func (c *call) failLogin(p *token.Provider, err error) error {
 	c.cfg.Logger.Warn("a login with a provider has failed", "provider", p.Name, "error", err)
 	if errors.Is(err, errTokensTooLarge) {
