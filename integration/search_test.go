@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
@@ -22,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
@@ -74,7 +76,8 @@ func addIndex(t testing.TB, side *searchtest.Side, databaseURL, prefix string) {
 	side.States = searcher.Search(readstore.NewStates(side.Store.Pool(), side.List))
 	side.Refresh = func() {
 		require.NoError(t, versions.Index(t.Context(), 1))
-		require.NoError(t, searcher.Refresh(t.Context()))
+		// A refresh gives up after a few seconds, which a server that other tests keep busy can exceed.
+		poll.Eventually(t, time.Minute, "the index is refreshed", func() error { return searcher.Refresh(t.Context()) })
 	}
 }
 
