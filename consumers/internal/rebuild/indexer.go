@@ -21,7 +21,7 @@ type indexer struct {
 // run returns when the indexes exist, or when ctx ends.
 func (x *indexer) run(ctx context.Context) {
 	x.targets = fixedEnds{}
-	for backoff.Sleep(ctx, x.driver.cfg.PollInterval) == nil {
+	for x.pause(ctx) == nil {
 		isIndexed, err := x.indexIfCaughtUp(ctx)
 		if err != nil {
 			x.running.indexError.Store(&err)
@@ -35,6 +35,27 @@ func (x *indexer) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// pause waits for the poll interval. It returns earlier if the runner becomes ready, so that a short rebuild does not
+// spend much of its time waiting.
+func (x *indexer) pause(ctx context.Context) error {
+	const checksPerInterval = 20
+	interval := x.driver.cfg.PollInterval
+	if wasReady, _ := x.running.Ready(); wasReady {
+		return backoff.Sleep(ctx, interval)
+	}
+
+	for range checksPerInterval {
+		if err := backoff.Sleep(ctx, interval/checksPerInterval); err != nil {
+			return err
+		}
+		if isReady, _ := x.running.Ready(); isReady {
+			break
+		}
+	}
+
+	return nil
 }
 
 func (x *indexer) indexIfCaughtUp(ctx context.Context) (isIndexed bool, err error) {

@@ -79,8 +79,9 @@ type Config struct {
 	// BatchRecords (default 5,000) is the maximum number of records in a partition's batch. A batch is also limited to
 	// 8 MiB of memory, or to QueueBytes if that is more.
 	BatchRecords int
-	// Coalesces is for an unordered sink that writes each stream once for each batch, and so gains from large batches.
-	// On a backlog, the runner then waits until a batch is full. The defaults become 12,000 records and 16 MiB.
+	// Coalesces is for an unordered sink that gains from large batches, for example because it writes each stream once
+	// for each batch. On a backlog, the runner then waits until a batch is full. The defaults become 12,000 records and
+	// 16 MiB.
 	Coalesces bool
 	// QueueBytes (default 8 MiB) is how far a partition may read ahead of its sink before it is paused. The actual
 	// limit may be lower: the runners of a process share 64 MiB equally, and one partition may use at most half of its

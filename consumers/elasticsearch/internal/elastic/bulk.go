@@ -65,34 +65,58 @@ func (b *Bulk) Send(ctx context.Context, client *Client, index string) ([]Failur
 	sent := *b
 	// The buffer is reused only after a response. Without a response, the transport may still be reading it.
 	*b = Bulk{}
-	var response struct {
-		Items []struct{ Index Failure }
-	}
-	request := esapi.BulkRequest{
-		Index:        writeAlias(index),
-		RequireAlias: new(true),
-		Body:         bytes.NewReader(sent.buf),
-		FilterPath:   []string{"items.*.status", "items.*.error"},
-	}
-	if err := client.Do(ctx, request, &response); err != nil {
+	failures, err := sent.send(ctx, client, index)
+	if err != nil {
 		return nil, err
 	}
 
-	if len(response.Items) != len(sent.items) {
+	*b = Bulk{buf: sent.buf[:0], items: sent.items[:0]}
+	return failures, nil
+}
+
+// send first asks only whether any document has failed, because writing and parsing a result for each document takes
+// a noticeable share of the time. If one has, send repeats the request to learn which. The versions of the documents
+// make the repetition harmless.
+func (b *Bulk) send(ctx context.Context, client *Client, index string) ([]Failure, error) {
+	var summary struct{ Errors *bool }
+	if err := client.Do(ctx, b.request(index, "errors"), &summary); err != nil {
+		return nil, err
+	}
+	if summary.Errors != nil && !*summary.Errors {
+		return nil, nil
+	}
+
+	var response struct {
+		Items []struct{ Index Failure }
+	}
+	if err := client.Do(ctx, b.request(index, "items.*.status", "items.*.error"), &response); err != nil {
+		return nil, err
+	}
+
+	if len(response.Items) != len(b.items) {
 		return nil, fmt.Errorf("%w: Elasticsearch at %s returned results for %d of %d documents",
-			event.ErrUnavailable, client.server, len(response.Items), len(sent.items))
+			event.ErrUnavailable, client.server, len(response.Items), len(b.items))
 	}
 
 	var failures []Failure
 	for i, item := range response.Items {
 		// A conflict is not a failure: the index contains a newer version.
 		if result := item.Index; result.Error != nil && result.Status != http.StatusConflict {
-			result.Item = sent.items[i]
-			result.Document = bytes.Clone(sent.buf[result.start:result.end])
+			result.Item = b.items[i]
+			result.Document = bytes.Clone(b.buf[result.start:result.end])
 			failures = append(failures, result)
 		}
 	}
 
-	*b = Bulk{buf: sent.buf[:0], items: sent.items[:0]}
 	return failures, nil
+}
+
+// request returns the request for the documents. Its response contains only the named fields.
+func (b *Bulk) request(index string, fields ...string) esapi.BulkRequest {
+	return esapi.BulkRequest{
+		Index:        writeAlias(index),
+		RequireAlias: new(true),
+		Body:         bytes.NewReader(b.buf),
+		FilterPath:   fields,
+	}
 }

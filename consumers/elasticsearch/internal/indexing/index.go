@@ -58,6 +58,7 @@ func (x Index) Projection() readmodel.Projection {
 	if events := x.events(); events != nil {
 		selection := events.Selection
 		selection.Model = x
+		selection.Coalesces = true // Each batch ends with a small request and a checkpoint.
 		return selection
 	}
 
