@@ -219,6 +219,7 @@ func (s *Server) get(idx *index, body []byte) (int, any) {
 // If the alias does not exist, idx is nil and every action fails.
 func (s *Server) bulk(idx *index, body []byte) (int, any) {
 	items := []object{}
+	var hasErrors bool
 	lines := bytes.Split(bytes.TrimSuffix(body, []byte("\n")), []byte("\n"))
 	for i := 0; i < len(lines); i++ {
 		var action map[string]struct {
@@ -250,6 +251,7 @@ func (s *Server) bulk(idx *index, body []byte) (int, any) {
 				i++ // the next line is the document
 			}
 
+			hasErrors = hasErrors || status != http.StatusOK
 			item := object{"status": status}
 			switch {
 			case status != http.StatusOK:
@@ -266,7 +268,7 @@ func (s *Server) bulk(idx *index, body []byte) (int, any) {
 		}
 	}
 
-	return http.StatusOK, object{"items": items}
+	return http.StatusOK, object{"errors": hasErrors, "items": items}
 }
 
 // isTombstone reports whether a document takes the place of a deleted or a rejected one.
