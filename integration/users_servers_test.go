@@ -223,9 +223,8 @@ func (g *identitySystem) checkOutages() {
 
 	unpause(postgres.Server)
 	carol.Login(t)
-	if n := g.failedAttempts(me.ID); n > 0 {
-		t.Errorf("the outages count as %d failed attempts", n)
-	}
+	// An attempt that the outage has interrupted is withdrawn in the background.
+	poll.Until(t, "the outages count as no failed attempt", func() bool { return g.failedAttempts(me.ID) == 0 })
 }
 
 // checkNoPlaintextSecrets stops the processes and searches their logs and metrics, and all stores, for secrets in plain

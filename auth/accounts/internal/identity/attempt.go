@@ -106,9 +106,7 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 		if rejectionCode(userErr) == "" {
 			// The result is unknown, so the login fails. If the attempt is still open, withdraw it: the secret was
 			// correct, so the attempt must not count as a failure.
-			a.service.runLater("withdraw an attempt", retryWhileUnavailable(func(ctx context.Context) error {
-				return a.endAtUser(ctx, withdrawn, noVersion)
-			}))
+			a.withdrawAtUser()
 		}
 
 		a.report(refused, "code", rejectionCode(userErr))
@@ -138,9 +136,10 @@ func (a *attempt) withdraw() {
 
 // withdrawAtUser withdraws the attempt at the account, after the response.
 func (a *attempt) withdrawAtUser() {
-	a.service.runLater("withdraw an attempt", func(ctx context.Context) error {
+	// The usual reason for a withdrawal is an outage of PostgreSQL, which may not be over yet.
+	a.service.runLater("withdraw an attempt", retryWhileUnavailable(func(ctx context.Context) error {
 		return a.endAtUser(ctx, withdrawn, noVersion)
-	})
+	}))
 }
 
 // complete records the result of the attempt at the account. The version and proof arguments are as in succeed.
