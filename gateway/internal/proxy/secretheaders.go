@@ -6,14 +6,18 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
-	"golang.org/x/net/http/httpguts"
 
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
+
+// headerName matches the names that header_files accepts.
+var headerName = regexp.MustCompile(`^[\w.-]+$`)
 
 // headerFiles reads the "header_files" map of a backend, and the files that it names. Its errors do not quote the
 // values of the map, because someone may have written the secret in place of its file.
@@ -21,7 +25,7 @@ func (f *fileParser) headerFiles(n *yaml.Node) map[string]secret.Text {
 	headers := map[string]secret.Text{}
 	f.eachEntry(n, "header_files", func(key, file *yaml.Node) {
 		name := http.CanonicalHeaderKey(key.Value)
-		if !httpguts.ValidHeaderFieldName(name) {
+		if !headerName.MatchString(name) {
 			f.errorf(key, "each key of header_files must be the name of a header, such as X-Api-Key")
 			return
 		}
@@ -58,7 +62,7 @@ func readHeaderValue(path string) (secret.Text, error) {
 	}
 
 	value := strings.TrimSpace(string(content))
-	if value == "" || !httpguts.ValidHeaderFieldValue(value) {
+	if value == "" || strings.ContainsFunc(value, unicode.IsControl) {
 		return secret.Text{}, errors.New("the file must contain one line of text")
 	}
 

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/net/http/httpguts"
-
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
@@ -36,29 +34,37 @@ type handshake struct {
 //
 // takeHandshake moves a token from the subprotocols to the Authorization header, where the usual rules apply to it.
 func takeHandshake(r *http.Request) *handshake {
-	offered := r.Header.Values(protocolHeader)
+	offered := headerList(r.Header, protocolHeader)
 	r.Header.Del(protocolHeader) // also from other requests, because a proxy in front may have dropped only Upgrade
-	if r.Method != http.MethodGet || !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") ||
-		!httpguts.HeaderValuesContainsToken(r.Header["Connection"], "Upgrade") {
+	if r.Method != http.MethodGet || !upgradesToWebSocket(r.Header) {
 		return nil
 	}
 
 	h := &handshake{key: r.Header.Get("Sec-Websocket-Key"), origin: r.Header.Get("Origin")}
-	protocols := strings.FieldsFunc(strings.Join(offered, ","), func(c rune) bool {
-		return c == ',' || c == ' ' || c == '\t'
-	})
-	for i := 0; i < len(protocols); i++ {
+	for i := 0; i < len(offered); i++ {
 		switch {
-		case protocols[i] != bearerProtocol:
-			h.protocols = append(h.protocols, protocols[i])
-		case i+1 < len(protocols):
+		case offered[i] != bearerProtocol:
+			h.protocols = append(h.protocols, offered[i])
+		case i+1 < len(offered):
 			i++
-			r.Header.Set("Authorization", "Bearer "+protocols[i])
+			r.Header.Set("Authorization", "Bearer "+offered[i])
 		}
 	}
 
-	h.offersBearer = slices.Contains(protocols, bearerProtocol)
+	h.offersBearer = slices.Contains(offered, bearerProtocol)
 	return h
+}
+
+// upgradesToWebSocket reports whether a request or a response switches to WebSocket.
+func upgradesToWebSocket(header http.Header) bool {
+	isUpgrade := func(option string) bool { return strings.EqualFold(option, "Upgrade") }
+	return strings.EqualFold(header.Get("Upgrade"), "websocket") &&
+		slices.ContainsFunc(headerList(header, "Connection"), isUpgrade)
+}
+
+// headerList returns the elements of a header that is a comma-separated list of tokens.
+func headerList(header http.Header, name string) []string {
+	return strings.Fields(strings.ReplaceAll(strings.Join(header.Values(name), ","), ",", " "))
 }
 
 // checkHandshake rejects a handshake that is malformed, or whose route does not allow WebSockets.
@@ -100,9 +106,8 @@ func (c *call) acceptUpgrade(header http.Header) error {
 
 	const websocketGUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 	proof := sha1.Sum([]byte(c.handshake.key + websocketGUID))
-	if header.Get("Sec-Websocket-Accept") != base64.StdEncoding.EncodeToString(proof[:]) ||
-		!strings.EqualFold(header.Get("Upgrade"), "websocket") ||
-		!httpguts.HeaderValuesContainsToken(header["Connection"], "Upgrade") {
+	hasProof := header.Get("Sec-Websocket-Accept") == base64.StdEncoding.EncodeToString(proof[:])
+	if !hasProof || !upgradesToWebSocket(header) {
 		return errUnexpectedUpgrade
 	}
 
