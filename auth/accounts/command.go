@@ -96,6 +96,7 @@ type userCreateCmd struct {
 	Email         string   `arg:"" help:"E-mail address of the user."`
 	Name          string   `required:"" help:"Name of the user."`
 	Roles         []string `help:"Roles of the user: admin, auditor, clerk, customer, and those in identity.roles."`
+	Language      string   `help:"Language of the user's mails, such as de or pt-BR. Without it, identity.mail_language applies."`
 	PasswordStdin bool     `name:"password-stdin" help:"Read the password from standard input. Otherwise a password is generated and printed."`
 }
 
@@ -123,7 +124,13 @@ func (c *userCreateCmd) Run(env *subcommand.Env) error {
 		}
 	}
 
-	in := map[string]any{"email": c.Email, "name": c.Name, "password": password, "roles": c.Roles}
+	in := map[string]any{
+		"email":    c.Email,
+		"name":     c.Name,
+		"password": password,
+		"roles":    c.Roles,
+		"language": c.Language,
+	}
 	if err := api.Post(env.Ctx, "/users", in, &created); err != nil {
 		return err
 	}

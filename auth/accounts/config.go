@@ -45,6 +45,11 @@ type Config struct {
 	Roles []string `key:"identity.roles" format:"role" help:"Custom roles for users, such as warehouse, in addition to admin, auditor, clerk and customer. Policies decide what these roles permit."`
 	// MailFrom is the sender of mails, such as "Shop <shop@example.com>".
 	MailFrom string `key:"identity.mail_from" dev:"cqrsflow dev <dev@example.com>" help:"Sender of mails, such as Shop <shop@example.com>."`
+	// MailTemplates is a folder with the application's own mail texts, in files such as "register.de.txt". They are
+	// read and checked at the start. If it is empty, the mails have the built-in English texts.
+	MailTemplates string `key:"identity.mail_templates" format:"path" help:"Folder with your own mail texts, in files such as register.de.txt: docs/guides/account-mails.md. Read at the start."`
+	// MailLanguage is the language of mails to users whose language is unknown or has no text. The default is "en".
+	MailLanguage string `key:"identity.mail_language" default:"en" help:"Language of mails to users whose language is unknown or has no text, such as de or pt-BR."`
 	// Outbox is a folder to which mails are written instead of being sent.
 	Outbox string `key:"identity.outbox" format:"path" help:"Folder to which mails are written instead of being sent, one file per mail."`
 	// SMTPAddr is the address of the SMTP server, as host:port.
@@ -53,8 +58,13 @@ type Config struct {
 	SMTPUsername string `key:"identity.smtp.username" help:"User name for the SMTP server; empty for no login."`
 	// SMTPPassword is the password for the SMTP server.
 	SMTPPassword string `key:"identity.smtp.password" secret:"true" help:"Password for the SMTP server."`
-	// SMTPEncryption is "starttls" (the default), "tls" or "none". Use "none" only for a server on this host.
-	SMTPEncryption string `key:"identity.smtp.encryption" default:"starttls" oneof:"starttls,tls,none" help:"Encryption of the connection; none only for a server on this host."`
+	// SMTPEncryption is "starttls", "tls" or "none". The default is "tls" for port 465, and "starttls" for other ports.
+	// Use "none" only for a server on this host.
+	SMTPEncryption string `key:"identity.smtp.encryption" oneof:"starttls,tls,none" help:"Encryption of the connection. The default is tls for port 465, and starttls for other ports; none only for a server on this host."`
+	// SMTPCAFile is a PEM file with the CA certificates to trust for the SMTP server, instead of those of the system.
+	SMTPCAFile string `key:"identity.smtp.ca_file" format:"path" help:"PEM file of the CA certificates to trust for the SMTP server, instead of those of the system."`
+	// SMTPHELO is the host name with which the client greets the SMTP server. The default is the domain of MailFrom.
+	SMTPHELO string `key:"identity.smtp.helo" help:"Host name with which the client greets the SMTP server (EHLO). The default is the domain of identity.mail_from."`
 	// SamplePassword is the password with which the sample users, such as admin@example.com, are created. If it is
 	// empty, `cqrsflow dev` generates a password, and an App creates no sample users.
 	SamplePassword string `key:"dev.password" secret:"true" help:"Password for the sample users admin@example.com, clerk@…, auditor@… and customer@… when they are created. Without it, 'cqrsflow dev' generates one and prints it once, and an App creates none."`

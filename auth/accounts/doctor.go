@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
@@ -12,12 +15,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
-// doctor checks the schema of the accounts.
+// doctor implements program.Feature.Doctor. The checks run concurrently, so that a server that does not respond cannot
+// use up the time of the other check.
+func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) (program.Diagnosis, error) {
+	var tables program.Diagnosis
+	var tablesErr error
+	var running sync.WaitGroup
+	running.Go(func() { tables, tablesErr = checkTables(ctx, settings) })
+	mails, mailsErr := checkMails(ctx, settings)
+	running.Wait()
+
+	subjects := slices.DeleteFunc([]string{tables.Subject, mails.Subject}, func(s string) bool { return s == "" })
+	diagnosis := program.Diagnosis{
+		Subject: strings.Join(subjects, " and "),
+		Notes:   slices.Concat(tables.Notes, mails.Notes),
+	}
+	return diagnosis, errors.Join(tablesErr, mailsErr)
+}
+
+// checkTables checks the schema of the accounts.
 //
 // The "project", "api" and "identity" roles run migrations, and the general checks of `cqrsflow doctor` already verify
 // that these roles can write to the database. The "gateway" role only reads two tables, so this function checks that it
 // has access to them.
-func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) (program.Diagnosis, error) {
+func checkTables(ctx context.Context, settings *config.Settings) (program.Diagnosis, error) {
 	diagnosis := program.Diagnosis{Subject: "accounts in PostgreSQL"}
 	runsMigrations := deployment.HasRole(settings, config.RoleProject, config.RoleAPI, role)
 	if !settings.Has("postgres.url") || (!runsMigrations && !deployment.IsPublic(settings)) {

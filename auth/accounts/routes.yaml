@@ -20,6 +20,7 @@
   - {get: /v1/me, backend: identity, limits: [requests]}
   - {delete: /v1/me, backend: identity, limits: [requests], audit: true}
   - {post: /v1/me/name, backend: identity, limits: [requests], max_body: 32KiB, audit: true}
+  - {post: /v1/me/language, backend: identity, limits: [requests], max_body: 32KiB, audit: true}
   - {post: /v1/me/email, backend: identity, limits: [requests, guesses], max_body: 32KiB, audit: true}
   - {post: /v1/auth/mfa/totp, backend: identity, limits: [requests], max_body: 32KiB, audit: true}
   - {delete: /v1/auth/mfa/totp, backend: identity, limits: [requests], audit: true}

@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
-	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
@@ -245,36 +244,11 @@ func readIdentityConfig(
 		return identity.Config{}, env.Settings.InvalidValue("identity.issuer", err)
 	}
 
-	if serviceConfig.Mailer, err = newMailer(env.Settings, cfg); err != nil {
+	if err := configureMails(env, cfg, &serviceConfig); err != nil {
 		return identity.Config{}, err
 	}
 
 	return serviceConfig, env.Register(attempts)
-}
-
-// newMailer returns a mailer that writes to the outbox folder if that folder is configured, and that uses SMTP
-// otherwise.
-func newMailer(settings *config.Settings, cfg *Config) (mailer mail.Mailer, err error) {
-	settingKey := "identity.outbox"
-	if cfg.Outbox != "" {
-		mailer, err = mail.NewOutbox(cfg.Outbox, cfg.MailFrom)
-	} else {
-		settingKey = "identity.smtp.addr"
-		mailer, err = mail.NewSMTP(mail.SMTPConfig{
-			Addr:       cfg.SMTPAddr,
-			From:       cfg.MailFrom,
-			Username:   cfg.SMTPUsername,
-			Password:   secret.Of(cfg.SMTPPassword),
-			Encryption: mail.Encryption(cfg.SMTPEncryption),
-		})
-	}
-
-	if err != nil {
-		return nil, fmt.Errorf("%w: %s, with %s: %w", event.ErrConfig, settings.Name(settingKey),
-			settings.Name("identity.mail_from"), err)
-	}
-
-	return mailer, nil
 }
 
 // serveIdentity starts the "identity" role, where users register and log in.

@@ -189,6 +189,7 @@ POST /v1/auth/email/confirm token
 GET /v1/me token
 DELETE /v1/me token
 POST /v1/me/name token
+POST /v1/me/language token
 POST /v1/me/email token
 POST /v1/auth/mfa/totp token
 DELETE /v1/auth/mfa/totp token

@@ -49,7 +49,7 @@ func queueAuditAndOutbox(
 			*userv1.TotpEnrolmentBegun,
 			*userv1.TotpActivated, *userv1.TotpRemoved, *userv1.RecoveryCodesReplaced, *userv1.DeviceRemembered,
 			*userv1.UserLocked, *userv1.UserUnlocked,
-			*userv1.UserRenamed, *userv1.EmailChangeRequested, *userv1.EmailChanged:
+			*userv1.UserRenamed, *userv1.LanguageSet, *userv1.EmailChangeRequested, *userv1.EmailChanged:
 			// These events are audited, but not published.
 		case *sessionv1.SessionStarted:
 			userID = change.GetUser()

@@ -46,7 +46,7 @@ func (s *Service) requestAddress(c *call) error {
 	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.RequestEmailChange{
 		Email:          email,
 		Token:          token.hash(),
-		ValidFor:       durationpb.New(confirmationLifetime),
+		ValidFor:       durationpb.New(mail.ConfirmationLifetime),
 		Authentication: c.caller.authentication(),
 		Origin:         s.origin(c),
 	})
@@ -65,10 +65,11 @@ func (s *Service) requestAddress(c *call) error {
 				return mail.Message{}, nil
 			}
 
-			return s.mails.AddressTaken(email)
+			return s.cfg.Templates.Notice(mail.AddressTaken, recipientOf(holder.state))
 		}
 
-		return s.mails.ConfirmAddress(email, token.link(s.cfg.PublicURL+"/account/email"), confirmationLifetime)
+		to := mail.Recipient{Address: email, Language: c.caller.user.GetLanguage()}
+		return s.cfg.Templates.WithLink(mail.ChangeAddress, to, token.link(s.cfg.PublicURL+"/account/email"))
 	})
 	return c.writeAccepted()
 }
@@ -97,15 +98,8 @@ func (s *Service) confirmAddress(c *call) error {
 		return err
 	case row.State.GetEmail() != c.caller.user.GetEmail():
 		s.cfg.Logger.Info("address changed", "user", token.user)
-		s.notifyFormerAddress(c.caller.user.GetEmail(), mail.AddressChanged)
+		s.notifyOwner(c.caller.user, mail.AddressChanged)
 	}
 
 	return c.writeNoContent()
-}
-
-// notifyFormerAddress notifies the owner of an e-mail address that the address no longer belongs to an account.
-func (s *Service) notifyFormerAddress(email string, reason mail.RemovalReason) {
-	s.sendMailLater("notify the owner of a former address", func(context.Context) (mail.Message, error) {
-		return s.mails.AddressRemoved(email, reason)
-	})
 }

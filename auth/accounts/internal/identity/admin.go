@@ -49,6 +49,7 @@ type User struct {
 	Reason       string     `json:"reason,omitempty"`
 	Email        string     `json:"email"`
 	Name         string     `json:"name"`
+	Language     string     `json:"language,omitempty"`
 	Roles        []string   `json:"roles"`
 	TOTP         bool       `json:"totp"`
 	RegisteredAt time.Time  `json:"registeredAt"`
@@ -172,6 +173,7 @@ func newUserResponse(id string, state *userv1.UserState) User {
 		Reason:       state.GetReason(),
 		Email:        state.GetEmail(),
 		Name:         state.GetName(),
+		Language:     state.GetLanguage(),
 		Roles:        append([]string{}, state.GetRoles()...),
 		TOTP:         state.GetTotp().GetActive(),
 		RegisteredAt: state.GetRegisteredAt().AsTime(),
@@ -187,8 +189,8 @@ func newUserResponse(id string, state *userv1.UserState) User {
 // createUser creates a user whose address needs no confirmation.
 func (s *Service) createUser(c *call) error {
 	var in struct {
-		Email, Name, Password string
-		Roles                 []string
+		Email, Name, Password, Language string
+		Roles                           []string
 	}
 	if err := c.readJSON(&in); err != nil {
 		return err
@@ -199,6 +201,7 @@ func (s *Service) createUser(c *call) error {
 		Name:     strings.TrimSpace(in.Name),
 		Password: secret.Of(in.Password),
 		Roles:    in.Roles,
+		Language: in.Language,
 	}
 	if err := s.checkRegistration(&registration); err != nil {
 		return err

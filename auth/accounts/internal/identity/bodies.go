@@ -59,6 +59,11 @@ type NameForm struct {
 	Name string `json:"name" doc:"1 to 200 characters."`
 }
 
+// LanguageForm is a new language for the user's mails.
+type LanguageForm struct {
+	Language string `json:"language" doc:"A language tag (BCP 47), such as de or pt-BR."`
+}
+
 // CodeForm is a code from an authenticator app.
 type CodeForm struct {
 	Code string `json:"code"`

@@ -57,6 +57,7 @@ type Config struct {
 	Recorder  Recorder
 	Passwords Passwords
 	Mailer    mail.Mailer
+	Templates *mail.Templates
 
 	// Issuer creates access tokens, Verifier checks them, and Keys returns the keys that both use.
 	Issuer   *token.Issuer
@@ -75,7 +76,7 @@ type Config struct {
 	// of at most 32 of the characters a-z, 0-9 and _. Policies define what these roles permit. None of these roles
 	// requires a second factor.
 	Roles []string
-	// Product is the name of the service in mails and in authenticator apps. The default is cqrsflow.
+	// Product is the name of the service in authenticator apps. The default is cqrsflow.
 	Product string
 	// PublicURL is the base of links in mails, such as https://shop.example.
 	PublicURL string
@@ -91,6 +92,8 @@ type Config struct {
 	Timeout time.Duration
 	// OnAttempt is called with the result of each attempt to authenticate, for metrics. It must not block. Optional.
 	OnAttempt func(factor, result string)
+	// OnMail is called with the final result of each mail, one of MailResults, for metrics. It must not block. Optional.
+	OnMail func(result string)
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 	// Now defaults to time.Now.
@@ -120,6 +123,9 @@ func (c *Config) validate() error {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
+	if c.OnMail == nil {
+		c.OnMail = func(string) {}
+	}
 	if c.OnAttempt == nil {
 		c.OnAttempt = func(string, string) {}
 	}
@@ -130,6 +136,7 @@ func (c *Config) validate() error {
 		"Recorder":     c.Recorder == nil,
 		"Passwords":    c.Passwords == nil,
 		"Mailer":       c.Mailer == nil,
+		"Templates":    c.Templates == nil,
 		"Issuer":       c.Issuer == nil,
 		"Verifier":     c.Verifier == nil,
 		"Keys":         c.Keys == nil,

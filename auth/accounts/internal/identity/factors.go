@@ -137,10 +137,3 @@ func (s *Service) replaceRecoveryCodes(c *call) error {
 func (s *Service) logCredentialChange(c *call, change string) {
 	s.cfg.Logger.Info("credentials changed", "what", change, "user", c.caller.User, "session", c.caller.Session)
 }
-
-// notifyOwner mails a user that their credentials have changed.
-func (s *Service) notifyOwner(u *userv1.UserState, change mail.Change) {
-	s.sendMailLater("notify an owner of a change", func(context.Context) (mail.Message, error) {
-		return s.mails.Changed(u.GetEmail(), change)
-	})
-}

@@ -242,6 +242,8 @@ func newFixture(t *testing.T, o options) *fixture {
 		}
 		cfg.Passwords, err = password.NewPool(password.Config{Queue: 1000})
 		must(t, err)
+		cfg.Templates, err = mail.NewTemplates(mail.TemplatesConfig{Product: "cqrsflow"})
+		must(t, err)
 		if o.change != nil {
 			o.change(&cfg)
 		}

@@ -42,7 +42,7 @@ func (s *Service) forgetMe(c *call) error {
 	}
 
 	s.cfg.Logger.Info("user erased at their own request", "user", user, "session", c.caller.Session)
-	s.notifyFormerAddress(c.caller.user.GetEmail(), mail.AccountDeleted)
+	s.notifyOwner(c.caller.user, mail.AccountDeleted)
 	// The account is gone, so the client could not retry after an error. If publishing fails here, Service.Run
 	// publishes the erasure later.
 	if err := s.publishChanges(c.ctx, user); err != nil {

@@ -69,6 +69,7 @@ func (s *Service) routeTable() []route {
 		{method: get, path: "/v1/me", handle: s.me, private: true},
 		{method: del, path: "/v1/me", handle: s.forgetMe, private: true},
 		{method: post, path: "/v1/me/name", handle: s.changeName, private: true},
+		{method: post, path: "/v1/me/language", handle: s.setLanguage, private: true},
 		{method: post, path: "/v1/me/email", handle: s.requestAddress, private: true},
 		{method: post, path: "/v1/auth/mfa", handle: s.mfa},
 		{method: post, path: "/v1/auth/mfa/totp", handle: s.enrolTotp, private: true},

@@ -40,6 +40,13 @@ func (r *mailLimiter) allow(to string, now time.Time) bool {
 	return true
 }
 
+// forget permits the next mail to the address immediately.
+func (r *mailLimiter) forget(to string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.lastSent, to)
+}
+
 // makeRoom removes expired entries and, if that is not enough, arbitrary entries.
 func (r *mailLimiter) makeRoom(now time.Time) {
 	maps.DeleteFunc(r.lastSent, func(_ string, last time.Time) bool { return now.Sub(last) >= mailInterval })

@@ -10,6 +10,8 @@ type Me struct {
 	ID    string `json:"id"`
 	Email string `json:"email"`
 	Name  string `json:"name"`
+	// Language is the language of the user's mails. It is empty if it is unknown.
+	Language string `json:"language,omitempty"`
 	// Roles are the roles in this session. The list is empty if any of the user's roles requires a second factor and
 	// the session has not used a second factor.
 	Roles []string `json:"roles"`
@@ -35,6 +37,7 @@ func (s *Service) me(c *call) error {
 		ID:           c.caller.User,
 		Email:        user.GetEmail(),
 		Name:         user.GetName(),
+		Language:     user.GetLanguage(),
 		Roles:        s.effectiveRoles(user, session.GetMethods()),
 		RegisteredAt: user.GetRegisteredAt().AsTime(),
 	}

@@ -3,7 +3,6 @@ package identity
 import (
 	"context"
 	"errors"
-	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -14,9 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
-
-// resetTokenLifetime is how long the token of a password reset is valid.
-const resetTokenLifetime = 30 * time.Minute
 
 // changePassword handles POST /v1/auth/password.
 func (s *Service) changePassword(c *call) error {
@@ -129,15 +125,15 @@ func (s *Service) prepareResetMail(
 	token := newMailToken(acct.id)
 	request := &userv1.RequestPasswordReset{
 		Token:    token.hash(),
-		ValidFor: durationpb.New(resetTokenLifetime),
+		ValidFor: durationpb.New(mail.ResetLifetime),
 		Origin:   origin,
 	}
 
 	// The token belongs to the user's current address, which may have changed since the request.
-	var email string
+	var to mail.Recipient
 	recordToken := retryWhileUnavailable(func(ctx context.Context) error {
 		row, err := s.cfg.Accounts.Users.Do(ctx, acct.id, request)
-		email = row.State.GetEmail()
+		to = recipientOf(row.State)
 		return err
 	})
 	err := recordToken(ctx)
@@ -149,7 +145,7 @@ func (s *Service) prepareResetMail(
 		return mail.Message{}, err
 	}
 
-	return s.mails.Reset(email, token.link(s.cfg.PublicURL+"/account/reset"), resetTokenLifetime)
+	return s.cfg.Templates.WithLink(mail.ResetPassword, to, token.link(s.cfg.PublicURL+"/account/reset"))
 }
 
 // confirmReset handles POST /v1/auth/password/reset/confirm. It ends all sessions and starts none, so a second factor
@@ -209,6 +205,6 @@ func (s *Service) confirmReset(c *call) error {
 	}
 
 	s.cfg.Logger.Info("credentials changed", "what", "password_reset", "user", token.user)
-	s.notifyOwner(row.State, mail.PasswordReset)
+	s.notifyOwner(row.State, mail.PasswordReplaced)
 	return c.writeNoContent()
 }

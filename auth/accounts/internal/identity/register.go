@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -19,8 +20,6 @@ import (
 )
 
 const (
-	// confirmationLifetime is how long the link of a registration or of a new address is valid.
-	confirmationLifetime = 24 * time.Hour
 	// maxNameLength is the maximum length of a user's name, in characters.
 	maxNameLength = 200
 	// roleCustomer is the role of users who register themselves.
@@ -32,6 +31,8 @@ type Registration struct {
 	Email, Name string
 	Password    secret.Text
 	Roles       []string
+	// Language is the language of the user's mails, as a BCP 47 tag, or "".
+	Language string
 }
 
 // invitation is the content of a registration link. A client that presents an invitation has therefore read the mail.
@@ -39,6 +40,8 @@ type Registration struct {
 type invitation struct {
 	Email   string    `json:"m"`
 	Expires time.Time `json:"e"`
+	// Language is the language that the request for the mail has preferred, or "".
+	Language string `json:"l,omitempty"`
 }
 
 // register handles POST /v1/auth/register. It only mails a link. The person who follows the link chooses the name and
@@ -56,21 +59,23 @@ func (s *Service) register(c *call) error {
 	}
 
 	now := s.cfg.Now()
+	language := s.requestedLanguage(c)
 	s.sendMailLater("send a registration mail", func(context.Context) (mail.Message, error) {
 		if !s.mailLimiter.allow(email, now) {
 			return mail.Message{}, nil
 		}
 		if acct.exists {
-			return s.mails.AddressTaken(email)
+			return s.cfg.Templates.Notice(mail.AddressTaken, recipientOf(acct.state))
 		}
 
-		plain, err := json.Marshal(invitation{Email: email, Expires: now.Add(confirmationLifetime)})
+		invited := invitation{Email: email, Expires: now.Add(mail.ConfirmationLifetime), Language: language}
+		plain, err := json.Marshal(invited)
 		if err != nil {
 			return mail.Message{}, err
 		}
 
 		link := secret.Of(s.cfg.PublicURL + "/account/confirm#token=" + s.keys.registrations.Seal(plain))
-		return s.mails.Confirm(email, link, confirmationLifetime)
+		return s.cfg.Templates.WithLink(mail.Register, mail.Recipient{Address: email, Language: language}, link)
 	})
 	return c.writeAccepted()
 }
@@ -104,6 +109,7 @@ func (s *Service) confirm(c *call) error {
 		Name:     strings.TrimSpace(in.Name),
 		Password: secret.Of(in.Password),
 		Roles:    []string{roleCustomer},
+		Language: cmp.Or(s.requestedLanguage(c), invited.Language),
 	}
 	if err := s.checkRegistration(&registration); err != nil {
 		return err
@@ -159,6 +165,7 @@ func (s *Service) registerUser(
 	_, err = s.cfg.Accounts.Users.Do(ctx, user, &userv1.RegisterUser{
 		Email:      registration.Email,
 		Name:       registration.Name,
+		Language:   registration.Language,
 		Credential: phc,
 		Roles:      registration.Roles,
 		Origin:     origin,
@@ -171,7 +178,7 @@ func (s *Service) registerUser(
 	return user, nil
 }
 
-// checkRegistration validates a registration, and normalises its address.
+// checkRegistration validates a registration, and normalises its address and language.
 func (s *Service) checkRegistration(registration *Registration) error {
 	var fieldErrors []event.FieldError
 	email, err := normaliseEmail(registration.Email)
@@ -181,11 +188,17 @@ func (s *Service) checkRegistration(registration *Registration) error {
 	if !isName(registration.Name) {
 		fieldErrors = append(fieldErrors, invalidNameField)
 	}
+
+	language, ok := mail.ParseLanguage(registration.Language)
+	if !ok && registration.Language != "" {
+		fieldErrors = append(fieldErrors, invalidLanguageField)
+	}
 	if len(fieldErrors) > 0 {
 		return invalidRequest(fieldErrors...)
 	}
 
 	registration.Email = email
+	registration.Language = language
 	return password.Policy{
 		Context: []string{registration.Email, registration.Name, s.cfg.Product},
 	}.Check(registration.Password)
@@ -200,27 +213,4 @@ func isName(s string) bool {
 var invalidNameField = event.FieldError{
 	Field:   "name",
 	Message: "must have 1 to 200 characters, without control characters",
-}
-
-// sendMailLater composes and sends a mail after the response, so that the response time reveals nothing. A mail without
-// a recipient is skipped. Sending is retried while a server is unavailable. If too many mails are already waiting, the
-// mail is dropped before compose is called, so that the user can request it again.
-func (s *Service) sendMailLater(taskName string, compose func(context.Context) (mail.Message, error)) {
-	select {
-	case s.mailSlots <- struct{}{}:
-	case <-time.After(mailSlotTimeout):
-		s.cfg.Logger.Error("mail dropped: too many are waiting for the mail server",
-			"what", taskName, "waiting", cap(s.mailSlots))
-		return
-	}
-
-	s.startTask(s.mailSlots, taskName, func(ctx context.Context) error {
-		message, err := compose(ctx)
-		if err != nil || message.To == "" {
-			return err
-		}
-
-		send := retryWhileUnavailable(func(ctx context.Context) error { return s.cfg.Mailer.Send(ctx, message) })
-		return send(ctx)
-	})
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -20,7 +19,6 @@ var Paths = []string{"/v1/auth/", "/v1/me", "/v1/users", "/v1/users/", "/.well-k
 type Service struct {
 	cfg     Config
 	keys    keys
-	mails   mail.Templates
 	handler http.Handler
 	routes  []route
 
@@ -59,8 +57,7 @@ func New(cfg Config) (*Service, error) {
 
 	secrets := cfg.Secrets
 	s := &Service{
-		cfg:   cfg,
-		mails: mail.Templates{Product: cfg.Product},
+		cfg: cfg,
 		keys: keys{
 			seeds:         secrets.Derive("totp seed"),
 			challenges:    secrets.Derive("mfa challenge"),

@@ -23,7 +23,7 @@ import (
 func TestWaitingMailsDoNotBlockLogins(t *testing.T) {
 	const most = 3
 	s := &Service{
-		cfg:             Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))},
+		cfg:             Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), OnMail: func(string) {}},
 		backgroundSlots: make(taskSlots, most),
 		mailSlots:       make(taskSlots, most),
 	}
@@ -67,8 +67,12 @@ func TestTraceOfTheCaller(t *testing.T) {
 // While the mail server does not respond, requests do not wait for it. Excess mails are dropped, and this is logged.
 func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 	var log bytes.Buffer
+	var results []string
 	s := &Service{
-		cfg:             Config{Logger: slog.New(slog.NewTextHandler(&log, nil))},
+		cfg: Config{
+			Logger: slog.New(slog.NewTextHandler(&log, nil)),
+			OnMail: func(result string) { results = append(results, result) },
+		},
 		backgroundSlots: make(taskSlots, 1),
 		mailSlots:       make(taskSlots, 1),
 	}
@@ -89,6 +93,9 @@ func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 	case <-done:
 		if !strings.Contains(log.String(), "mail too many") {
 			t.Errorf("the log contains %q", log.String())
+		}
+		if len(results) != 1 || results[0] != mailFailed {
+			t.Errorf("got the results %v, want one failure", results)
 		}
 	case <-time.After(20 * time.Second):
 		t.Error("a request waited for the mail server")

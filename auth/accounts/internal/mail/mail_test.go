@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -36,7 +38,7 @@ var hello = Message{
 
 func client(t *testing.T, s *smtpServer, change func(*SMTPConfig)) *SMTP {
 	t.Helper()
-	cfg := SMTPConfig{Addr: s.addr, From: sender, Username: "shop", Password: secret.Of("hunter2"), TLS: s.client}
+	cfg := SMTPConfig{Addr: s.addr, From: sender, Username: "shop", Password: secret.Of("hunter2"), RootCAs: s.roots}
 	if change != nil {
 		change(&cfg)
 	}
@@ -106,7 +108,7 @@ func TestSMTP(t *testing.T) {
 
 		m := mails[0]
 		if !strings.HasPrefix(m.from, "FROM:<shop@example.org>") || m.to != "TO:<ada@example.org>" ||
-			m.login != "\x00shop\x00hunter2" {
+			m.login != "PLAIN \x00shop\x00hunter2" {
 			t.Errorf("got the mail %+v, want the configured sender, recipient and login", m)
 		}
 
@@ -119,14 +121,14 @@ func TestSMTP(t *testing.T) {
 
 func TestSMTPWithoutEncryptionIsForThisHost(t *testing.T) {
 	s := startSMTP(t, func(s *smtpServer) { s.noStartTLS = true })
-	c := client(t, s, func(cfg *SMTPConfig) { cfg.Encryption = Plain; cfg.Username = "" })
+	c := client(t, s, func(cfg *SMTPConfig) { *cfg = SMTPConfig{Addr: s.addr, From: sender, Encryption: Plain} })
 	if err := c.Send(t.Context(), hello); err != nil {
 		t.Fatal(err)
 	}
 
 	// If the server does not offer STARTTLS, perhaps because an attacker removed the offer, nothing is sent.
 	err := client(t, s, nil).Send(t.Context(), hello)
-	if !errors.Is(err, event.ErrUnavailable) || !strings.Contains(err.Error(), "STARTTLS") {
+	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "STARTTLS") {
 		t.Error(err)
 	}
 
@@ -138,8 +140,8 @@ func TestSMTPWithoutEncryptionIsForThisHost(t *testing.T) {
 
 func TestSMTPUntrustedCertificate(t *testing.T) {
 	s := startSMTP(t, nil)
-	err := client(t, s, func(cfg *SMTPConfig) { cfg.TLS = nil }).Send(t.Context(), hello)
-	if !errors.Is(err, event.ErrUnavailable) {
+	err := client(t, s, func(cfg *SMTPConfig) { cfg.RootCAs = nil }).Send(t.Context(), hello)
+	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "identity.smtp.ca_file") {
 		t.Error(err)
 	}
 
@@ -148,37 +150,138 @@ func TestSMTPUntrustedCertificate(t *testing.T) {
 	}
 }
 
-// A permanent rejection of the mail is ErrInvalid. Temporary failures and a failed login are ErrUnavailable.
+// Only temporary failures are retried, and only a rejected recipient is not the operator's problem. Check reports the
+// latter as a success, because the sender need not have a mailbox. No error contains secrets or the recipient.
 func TestSMTPRejections(t *testing.T) {
-	for word, tc := range map[string]struct {
-		response string
-		want     error
+	for _, tc := range []struct {
+		command, response string
+		want              error
 	}{
-		"MAIL": {"451 later", event.ErrUnavailable},
-		"AUTH": {"535 no", event.ErrUnavailable}, // the configuration is wrong, not the mail
-		"RCPT": {"550 nobody", event.ErrInvalid},
-		"DATA": {"451 later", event.ErrUnavailable},
-		".":    {"554 spam", event.ErrInvalid},
+		{"AUTH", "454 later", event.ErrUnavailable},
+		{"AUTH", "535 no", event.ErrConfig},
+		{"MAIL", "451 later", event.ErrUnavailable},
+		{"MAIL", "553 not your address", event.ErrConfig},
+		{"RCPT", "450 later", event.ErrUnavailable},
+		{"RCPT", "550 nobody", event.ErrInvalid},
+		{"RCPT", "550 5.1.1 <Ada@example.org>: user unknown", event.ErrInvalid},
+		{"RCPT", "552 5.2.2 mailbox full", event.ErrInvalid},
+		{"RCPT", "530 authentication required", event.ErrConfig},
+		{"RCPT", "554 5.7.1 <ada@example.org>: Relay access denied", event.ErrConfig},
+		{"RCPT", "504 5.5.2 <shop>: Helo command rejected", event.ErrConfig},
+		{"DATA", "451 later", event.ErrUnavailable},
+		{".", "554 spam", event.ErrConfig},
 	} {
-		s := startSMTP(t, func(s *smtpServer) { s.responses = map[string]string{word: tc.response} })
-		err := client(t, s, nil).Send(t.Context(), hello)
-		if !errors.Is(err, tc.want) || !strings.Contains(err.Error(), tc.response[:3]) ||
-			strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "token") {
-			t.Errorf(
-				"failure at %s: got %v, want an error of the right category with the SMTP code and without secrets",
-				word, err)
+		t.Run(tc.command+" "+tc.response, func(t *testing.T) {
+			s := startSMTP(t, func(s *smtpServer) { s.responses = map[string]string{tc.command: tc.response} })
+			err := client(t, s, nil).Send(t.Context(), hello)
+			require.ErrorIs(t, err, tc.want)
+			assert.ErrorContains(t, err, tc.response[:3])
+			assert.NotRegexp(t, `(?i)hunter2|token|ada@`, err.Error())
+
+			err = client(t, s, nil).Check(t.Context())
+			if errors.Is(tc.want, event.ErrInvalid) || tc.command == "DATA" || tc.command == "." {
+				assert.NoError(t, err)
+			} else {
+				assert.ErrorIs(t, err, tc.want)
+			}
+		})
+	}
+
+	s := startSMTP(t, func(s *smtpServer) { s.responses = map[string]string{"QUIT": "500 what?"} })
+	assert.NoError(t, client(t, s, nil).Send(t.Context(), hello), "an accepted mail")
+}
+
+func TestSMTPCheckSendsNoMail(t *testing.T) {
+	s := startSMTP(t, nil)
+	require.NoError(t, client(t, s, nil).Check(t.Context()))
+	mails, _ := s.seen()
+	assert.Empty(t, mails)
+}
+
+func TestSMTPUsesAMechanismThatTheServerOffers(t *testing.T) {
+	for offered, want := range map[string]string{
+		"LOGIN":                   "LOGIN tim tanstaaftanstaaf",
+		"LOGIN XOAUTH2":           "LOGIN tim tanstaaftanstaaf",
+		"GSSAPI NTLM LOGIN":       "LOGIN tim tanstaaftanstaaf",
+		"CRAM-MD5":                "CRAM-MD5 tim b913a602c7eda7a495b4e6e7334d3890",
+		"CRAM-MD5 LOGIN PLAIN":    "PLAIN \x00tim\x00tanstaaftanstaaf",
+		"PLAIN-CLIENTTOKEN LOGIN": "LOGIN tim tanstaaftanstaaf",
+	} {
+		for _, encryption := range []Encryption{StartTLS, ImplicitTLS, Plain} {
+			s := startSMTP(t, func(s *smtpServer) {
+				s.extensions = []string{"AUTH " + offered}
+				s.implicit = encryption == ImplicitTLS
+			})
+			c := client(t, s, func(cfg *SMTPConfig) {
+				cfg.Encryption = encryption
+				cfg.Username = "tim"
+				cfg.Password = secret.Of("tanstaaftanstaaf")
+			})
+			require.NoError(t, c.Send(t.Context(), hello), "%s with %s", offered, encryption)
+			mails, _ := s.seen()
+			assert.Equal(t, want, mails[0].login, "%s with %s", offered, encryption)
 		}
 	}
 
-	s := startSMTP(t, func(s *smtpServer) { s.responses = map[string]string{"RCPT": "450 later"} })
-	if err := client(t, s, nil).Send(t.Context(), hello); !errors.Is(err, event.ErrUnavailable) {
-		t.Error(err)
-	}
+	s := startSMTP(t, func(s *smtpServer) { s.extensions = []string{"AUTH GSSAPI"} })
+	assert.ErrorIs(t, client(t, s, nil).Send(t.Context(), hello), event.ErrConfig)
+}
 
-	s = startSMTP(t, func(s *smtpServer) { s.responses = map[string]string{"QUIT": "500 what?"} })
-	if err := client(t, s, nil).Send(t.Context(), hello); err != nil {
-		t.Errorf("an accepted mail: %v", err)
+// The greeting and the Message-ID have the sender's domain in ASCII, and never the name of the host.
+func TestSMTPNamesTheDomainOfTheSender(t *testing.T) {
+	for helo, want := range map[string]string{"": "xn--kthe-loa.example", "out.example": "out.example"} {
+		s := startSMTP(t, nil)
+		c := client(t, s, func(cfg *SMTPConfig) {
+			cfg.From = "shop@käthe.example"
+			cfg.HELO = helo
+		})
+		require.NoError(t, c.Send(t.Context(), hello))
+		mails, _ := s.seen()
+		assert.Equal(t, want, mails[0].helo)
+		assert.Regexp(t, `Message-ID: <\w+@xn--kthe-loa.example>`, mails[0].data)
 	}
+}
+
+func TestSMTPUTF8IsRequestedOnlyIfNeeded(t *testing.T) {
+	international := hello
+	international.To = "jürgen@example.org"
+	s := startSMTP(t, func(s *smtpServer) { s.extensions = append(s.extensions, "SMTPUTF8") })
+	require.NoError(t, client(t, s, nil).Send(t.Context(), hello))
+	require.NoError(t, client(t, s, nil).Send(t.Context(), international))
+	mails, _ := s.seen()
+	assert.Equal(t, "FROM:<shop@example.org>", mails[0].from)
+	assert.Equal(t, "FROM:<shop@example.org> SMTPUTF8", mails[1].from)
+
+	assert.ErrorIs(t, client(t, startSMTP(t, nil), nil).Send(t.Context(), international), event.ErrInvalid)
+}
+
+func TestSMTPExplainsTheWrongEncryption(t *testing.T) {
+	c := client(t, startSMTP(t, nil), func(cfg *SMTPConfig) { cfg.Encryption = ImplicitTLS })
+	assert.ErrorContains(t, c.Check(t.Context()), "set identity.smtp.encryption to starttls")
+
+	// A server that waits for the TLS handshake sends nothing. This one also disconnects, to save the timeout.
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer listener.Close()
+	go func() {
+		if conn, err := listener.Accept(); err == nil {
+			_ = conn.Close()
+		}
+	}()
+	c = client(t, &smtpServer{addr: listener.Addr().String()}, nil)
+	assert.ErrorContains(t, c.Check(t.Context()), "set identity.smtp.encryption to tls")
+
+	c = client(t, &smtpServer{addr: "mail.example.org:465"}, nil)
+	assert.Equal(t, ImplicitTLS, c.cfg.Encryption, "the default for port 465")
+}
+
+func TestLongSubjectsInOtherScripts(t *testing.T) {
+	long := hello
+	long.Subject = strings.Repeat("住所の確認", maxSubject/5)
+	s := startSMTP(t, nil)
+	require.NoError(t, client(t, s, nil).Send(t.Context(), long))
+	mails, _ := s.seen()
+	checkMail(t, mails[0].data, long)
 }
 
 func TestSMTPUnresponsiveServer(t *testing.T) {
@@ -222,13 +325,21 @@ func TestSMTPConfiguration(t *testing.T) {
 		{Addr: "mail.example.org:587", From: sender, Encryption: "ssl"},
 		{Addr: "mail.example.org:587", From: sender, Encryption: Plain},
 		{Addr: "mail.example.org:587", From: sender, Timeout: -1},
+		{Addr: "mail.example.org:587", From: sender, HELO: "a\r\nRSET"},
+		{Addr: "mail.example.org:587", From: sender, Password: secret.Of("without a user name")},
 	} {
 		if _, err := NewSMTP(cfg); !errors.Is(err, event.ErrConfig) {
 			t.Errorf("%+v: got %v, want ErrConfig", cfg, err)
 		}
 	}
 
-	c, err := NewSMTP(SMTPConfig{Addr: "localhost:25", From: sender, Encryption: Plain, Password: secret.Of("hunter2")})
+	c, err := NewSMTP(SMTPConfig{
+		Addr:       "localhost:25",
+		From:       sender,
+		Encryption: Plain,
+		Username:   "shop",
+		Password:   secret.Of("hunter2"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -326,88 +437,6 @@ func TestInvalidMessagesAreRejected(t *testing.T) {
 	} {
 		if err := o.Send(t.Context(), m); !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%+v: got %v, want ErrInvalid", m, err)
-		}
-	}
-}
-
-// Each template names the product, and contains a link only if the mail needs one. Invalid input is rejected.
-func TestTemplates(t *testing.T) {
-	w := Templates{Product: "Käthes Shop <&>"}
-	link := secret.Of("https://shop.example/confirm?x=1&y=2#token=abc")
-	for name, write := range map[string]func() (Message, error){
-		"confirm": func() (Message, error) { return w.Confirm("ada@example.org", link, 24*time.Hour) },
-		"reset":   func() (Message, error) { return w.Reset("ada@example.org", link, 30*time.Minute) },
-		"address": func() (Message, error) { return w.ConfirmAddress("ada@example.org", link, 24*time.Hour) },
-		"left":    func() (Message, error) { return w.AddressRemoved("ada@example.org", AccountDeleted) },
-		"taken":   func() (Message, error) { return w.AddressTaken("ada@example.org") },
-		"changed": func() (Message, error) { return w.Changed("ada@example.org", SecondFactorRemoved) },
-	} {
-		m, err := write()
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		text := m.Text.Reveal()
-		if m.To != "ada@example.org" || !strings.Contains(m.Subject, "Käthes Shop <&>") ||
-			!strings.Contains(text, "Käthes Shop <&>") || strings.Contains(text, "{{") ||
-			strings.HasPrefix(text, "\n") {
-			t.Errorf("%s: %+v\n%s", name, m, text)
-		}
-
-		if has := strings.Contains(text,
-			"\n"+link.Reveal()+"\n"); has != (name == "confirm" || name == "reset" || name == "address") {
-			t.Errorf("%s: contains the link: %v", name, has)
-		}
-
-		if name == "left" && !strings.HasSuffix(m.Subject, ": it was deleted") {
-			t.Errorf("the subject is %q", m.Subject)
-		}
-
-		if name == "confirm" && !strings.Contains(text, "within 1 day:") ||
-			name == "reset" && !strings.Contains(text, "within 30 minutes:") ||
-			name == "changed" &&
-				!(strings.HasSuffix(m.Subject, ": the second factor was removed") &&
-					strings.Contains(text, ": the second factor was removed.")) {
-			t.Errorf("%s: the mail does not mention the validity or the change: %s", name, text)
-		}
-
-		if _, err := m.compose(mail.Address{Address: "shop@example.org"}, time.Now()); err != nil {
-			t.Errorf("cannot compose the mail %s: %v", name, err)
-		}
-	}
-
-	for _, bad := range []string{
-		"", "shop.example/x", "javascript:alert(1)",
-		"https://shop.example/x\nhttps://attacker.example", "https://",
-	} {
-		if _, err := w.Confirm("ada@example.org", secret.Of(bad), time.Hour); !errors.Is(err, event.ErrInvalid) ||
-			bad != "" && strings.Contains(err.Error(), bad) {
-			t.Errorf("link %q: got %v, want ErrInvalid without the link", bad, err)
-		}
-	}
-
-	if _, err := w.Reset("ada@example.org", link, time.Second); !errors.Is(err, event.ErrInvalid) {
-		t.Error(err)
-	}
-
-	for _, product := range []string{"", "a\nb"} {
-		if _, err := (Templates{Product: product}).AddressTaken("ada@example.org"); !errors.Is(err, event.ErrInvalid) {
-			t.Errorf("product %q: got %v, want ErrInvalid", product, err)
-		}
-	}
-
-	for d, want := range map[time.Duration]string{
-		time.Minute:      "1 minute",
-		90 * time.Second: "1 minute",
-		30 * time.Minute: "30 minutes",
-		time.Hour:        "1 hour",
-		90 * time.Minute: "90 minutes",
-		24 * time.Hour:   "1 day",
-		48 * time.Hour:   "2 days",
-		36 * time.Hour:   "36 hours",
-	} {
-		if got := formatDuration(d); got != want {
-			t.Errorf("%v: %s, want %s", d, got, want)
 		}
 	}
 }

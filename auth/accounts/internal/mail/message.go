@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	gomail "github.com/wneessen/go-mail"
+	"golang.org/x/net/idna"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -19,8 +20,8 @@ import (
 // Mailer sends mail. Implementations are safe for concurrent use.
 type Mailer interface {
 	// Send returns when the mail has been accepted by a system that will deliver it or report a failure. The error
-	// wraps event.ErrInvalid if this mail will never be accepted, and event.ErrUnavailable if a later retry may
-	// succeed. After event.ErrUnavailable, the mail may still have been sent.
+	// wraps event.ErrInvalid if this mail will never be accepted, event.ErrConfig if an operator must act, and
+	// event.ErrUnavailable if a later retry may succeed. After event.ErrUnavailable, the mail may still have been sent.
 	Send(ctx context.Context, m Message) error
 }
 
@@ -32,13 +33,29 @@ type Message struct {
 	// Text has lines that end in \n. It is masked wherever it is printed, because it contains links that grant access
 	// to an account.
 	Text secret.Text
+	// Language is the BCP 47 tag of the text's language, or "".
+	Language string
 }
 
-// The maximum lengths of a mail's subject and text, in bytes.
 const (
+	// maxSubject is the maximum length of a mail's subject, in characters.
 	maxSubject = 200
-	maxText    = 64 << 10
+	// maxText is the maximum length of a mail's text, in bytes.
+	maxText = 64 << 10
 )
+
+// checkContent rejects a subject that could add headers, and a text that is not fit for a mail.
+func (m *Message) checkContent() error {
+	subjectFits := strings.TrimSpace(m.Subject) != "" && utf8.RuneCountInString(m.Subject) <= maxSubject
+	switch {
+	case !subjectFits, !utf8.ValidString(m.Subject), strings.ContainsFunc(m.Subject, unicode.IsControl):
+		return fmt.Errorf("the subject needs 1 to %d characters in UTF-8, without control characters", maxSubject)
+	case !utf8.ValidString(m.Text.Reveal()) || len(m.Text.Reveal()) > maxText:
+		return fmt.Errorf("the text must be UTF-8 of at most %d bytes", maxText)
+	}
+
+	return nil
+}
 
 // compose checks the mail, and returns it with its headers.
 func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error) {
@@ -47,25 +64,47 @@ func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error)
 		return nil, fmt.Errorf("the recipient: %w", err)
 	}
 
-	subjectFits := m.Subject != "" && len(m.Subject) <= maxSubject
-	switch {
-	case !subjectFits, !utf8.ValidString(m.Subject), strings.ContainsFunc(m.Subject, unicode.IsControl):
-		return nil, fmt.Errorf("%w: a mail's subject needs 1 to %d bytes of UTF-8 without control characters",
-			event.ErrInvalid, maxSubject)
-	case !utf8.ValidString(m.Text.Reveal()) || len(m.Text.Reveal()) > maxText:
-		return nil, fmt.Errorf("%w: a mail's text must be UTF-8 of at most %d bytes", event.ErrInvalid, maxText)
+	if err := m.checkContent(); err != nil {
+		return nil, fmt.Errorf("%w: %w", event.ErrInvalid, err)
 	}
 
-	_, domain, _ := strings.Cut(from.Address, "@")
 	msg := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
 	msg.FromMailAddress(&from)
 	msg.ToMailAddress(&to)
 	msg.Subject(m.Subject)
 	msg.SetDateWithValue(now.UTC())
-	msg.SetMessageIDWithValue(rand.Text() + "@" + domain) // The default ID would reveal the host name.
-	msg.SetGenHeader("Auto-Submitted", "auto-generated")  // prevents out-of-office replies
+	msg.SetMessageIDWithValue(rand.Text() + "@" + domainOf(from)) // The default ID would reveal the host name.
+	msg.SetGenHeader("Auto-Submitted", "auto-generated")          // prevents out-of-office replies
+	if m.Language != "" {
+		msg.SetGenHeader(gomail.HeaderContentLang, m.Language)
+	}
+
 	msg.SetBodyString(gomail.TypeTextPlain, m.Text.Reveal())
 	return msg, nil
+}
+
+// parseSender parses the sender's address, which may have a name. It converts the domain to ASCII (IDNA), because the
+// domain also appears in the Message-ID and in the greeting. Its error wraps event.ErrConfig.
+func parseSender(text string) (mail.Address, error) {
+	invalid := fmt.Errorf(`%w: the sender of mails must be an address such as Shop <shop@example.org>; `+
+		`a name with a comma needs double quotes`, event.ErrConfig)
+	sender, err := mail.ParseAddress(text)
+	if err != nil {
+		return mail.Address{}, invalid
+	}
+
+	domain := domainOf(*sender)
+	ascii, err := idna.Lookup.ToASCII(domain)
+	if err != nil {
+		return mail.Address{}, invalid
+	}
+
+	sender.Address = strings.TrimSuffix(sender.Address, domain) + ascii
+	return *sender, nil
+}
+
+func domainOf(address mail.Address) string {
+	return address.Address[strings.LastIndexByte(address.Address, '@')+1:]
 }
 
 // parseAddress parses an address without a name. Its error wraps event.ErrInvalid and does not quote the address.

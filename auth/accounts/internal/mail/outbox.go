@@ -26,17 +26,16 @@ type Outbox struct {
 // NewOutbox creates the folder (mode 0700) if it does not exist. The from argument is the sender's address, with or
 // without a name. Errors wrap event.ErrConfig.
 func NewOutbox(dir, from string) (*Outbox, error) {
-	sender, err := mail.ParseAddress(from)
+	sender, err := parseSender(from)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the sender of mails must be an address such as Shop <shop@example.org>",
-			event.ErrConfig)
+		return nil, err
 	}
 
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("%w: the folder for mails: %w", event.ErrConfig, err)
 	}
 
-	return &Outbox{dir: dir, from: *sender, now: time.Now}, nil
+	return &Outbox{dir: dir, from: sender, now: time.Now}, nil
 }
 
 // Send writes the mail to a new file.

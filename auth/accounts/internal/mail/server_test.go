@@ -21,8 +21,10 @@ import (
 // smtpServer implements as much of SMTP as a client needs, and records what it receives.
 type smtpServer struct {
 	addr   string
-	config *tls.Config // of the server
-	client *tls.Config // trusts the server
+	config *tls.Config    // of the server
+	roots  *x509.CertPool // trusts the server
+	// extensions are the lines with which the server responds to EHLO, apart from STARTTLS.
+	extensions []string
 	// responses overrides the responses to commands, by their first word. With "", the server never responds.
 	responses map[string]string
 	// implicit makes the server start with TLS. noStartTLS keeps it from offering STARTTLS.
@@ -34,7 +36,7 @@ type smtpServer struct {
 	plain []string // commands that came unencrypted
 }
 
-type received struct{ from, to, login, data string }
+type received struct{ helo, from, to, login, data string }
 
 func startSMTP(t *testing.T, change func(*smtpServer)) *smtpServer {
 	t.Helper()
@@ -62,8 +64,10 @@ func startSMTP(t *testing.T, change func(*smtpServer)) *smtpServer {
 	roots := x509.NewCertPool()
 	roots.AddCert(cert)
 	s := &smtpServer{
-		config: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}},
-		client: &tls.Config{RootCAs: roots}, silent: make(chan struct{}),
+		config:     &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}},
+		roots:      roots,
+		extensions: []string{"AUTH PLAIN"},
+		silent:     make(chan struct{}),
 	}
 	if change != nil {
 		change(s)
@@ -133,14 +137,22 @@ func (s *smtpServer) serve(conn net.Conn) {
 				respond("250-STARTTLS")
 			}
 
-			respond("250 AUTH PLAIN")
+			for _, extension := range s.extensions {
+				respond("250-" + extension)
+			}
+
+			m.helo = rest
+			respond("250 HELP")
 		case "STARTTLS":
 			respond("220 go ahead")
 			conn = tls.Server(conn, s.config)
 			r, encrypted = bufio.NewReader(conn), true
 		case "AUTH":
-			b, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(rest, "PLAIN "))
-			m.login = string(b)
+			m.login = readLogin(rest, func(challenge string) string {
+				respond("334 " + base64.StdEncoding.EncodeToString([]byte(challenge)))
+				line, _ := r.ReadString('\n')
+				return line
+			})
 			respond("235 welcome")
 		case "MAIL":
 			m.from = rest
@@ -180,6 +192,24 @@ func (s *smtpServer) serve(conn net.Conn) {
 			respond("500 what?")
 		}
 	}
+}
+
+// readLogin returns the mechanism and the decoded credentials of the command AUTH with the given arguments.
+func readLogin(arguments string, ask func(challenge string) string) string {
+	decode := func(text string) string {
+		decoded, _ := base64.StdEncoding.DecodeString(text)
+		return string(decoded)
+	}
+	mechanism, initialResponse, _ := strings.Cut(arguments, " ")
+	switch mechanism {
+	case "LOGIN":
+		username := decode(ask("Username:"))
+		return "LOGIN " + username + " " + decode(ask("Password:"))
+	case "CRAM-MD5":
+		return "CRAM-MD5 " + decode(ask("<1896.697170952@postoffice.reston.mci.net>")) // the example of RFC 2195
+	}
+
+	return mechanism + " " + decode(initialResponse)
 }
 
 func (s *smtpServer) seen() (mails []received, plain string) {

@@ -200,9 +200,9 @@ func TestTheSourceIsHandedOn(t *testing.T) {
 	b.post("/console/login", url.Values{
 		"email":    {"a@b.example"},
 		"password": {"wrong"},
-	}, "X-Forwarded-For", "203.0.113.7", "User-Agent", "Browser/1")
+	}, "X-Forwarded-For", "203.0.113.7", "User-Agent", "Browser/1", "Accept-Language", "de")
 	r := b.api.paths()[0]
-	if r.from != "192.0.2.1:1234" || r.header.Get("X-Forwarded-For") != "" ||
+	if r.from != "192.0.2.1:1234" || r.header.Get("X-Forwarded-For") != "" || r.header.Get("Accept-Language") != "de" ||
 		r.header.Get("User-Agent") != "Browser/1" || !strings.Contains(r.header.Get("Cookie"), "device=known") {
 		t.Errorf("%+v", r)
 	}

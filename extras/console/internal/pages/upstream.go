@@ -219,10 +219,11 @@ func decode(resp *http.Response, text []byte, out any) error {
 }
 
 // copyClientInfo copies the browser's address and headers to a request, as a proxy does. The API throttles logins by
-// address, and lists sessions with the name of their browser.
+// address, lists sessions with the name of their browser, and gives new users the browser's language.
 func (c *call) copyClientInfo(r *http.Request) {
 	r.RemoteAddr = c.r.RemoteAddr
 	r.Header.Set("User-Agent", c.r.UserAgent())
+	r.Header.Set("Accept-Language", c.r.Header.Get("Accept-Language"))
 	if t := c.r.Header.Get("Traceparent"); t != "" {
 		r.Header.Set("Traceparent", t)
 	}

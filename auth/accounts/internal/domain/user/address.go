@@ -17,6 +17,14 @@ func (d decision) rename(c *userv1.RenameUser) (decider.Events, error) {
 	return emit(&userv1.UserRenamed{Name: c.GetName(), RenamedAt: d.timestamp})
 }
 
+func (d decision) setLanguage(c *userv1.SetLanguage) (decider.Events, error) {
+	if err := d.checkActive(); err != nil {
+		return nil, err
+	}
+
+	return emit(&userv1.LanguageSet{Language: c.GetLanguage(), SetAt: d.timestamp})
+}
+
 // requestEmailChange records a new address, which the user still has to confirm. It requires a recent authentication,
 // because the owner of the address can reset the password.
 func (d decision) requestEmailChange(command *userv1.RequestEmailChange) (decider.Events, error) {

@@ -48,6 +48,7 @@ var commandHandlers = []decider.Option{
 	handle(decision.lock),
 	handle(decision.unlock),
 	handle(decision.rename),
+	handle(decision.setLanguage),
 	handle(decision.requestEmailChange),
 	handle(decision.changeEmail),
 	handle(decision.forget),

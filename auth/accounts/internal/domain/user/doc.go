@@ -33,6 +33,7 @@
 //	LockUser              UserLocked; − if locked
 //	UnlockUser            UserUnlocked if locked or if attempts have failed, otherwise −
 //	RenameUser            UserRenamed
+//	SetLanguage           LanguageSet
 //	RequestEmailChange    EmailChangeRequested; reauthentication_required, mail_sent_recently
 //	ChangeEmail           EmailChanged; token_invalid, token_expired; − with the token that has changed it
 //	ForgetUser            UserErased, also if locked; nothing is left of the state

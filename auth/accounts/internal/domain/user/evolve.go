@@ -17,6 +17,7 @@ var eventHandlers = []decider.Option{
 		setStatus(s, active, "", e.GetRegisteredAt())
 		s.Email = e.GetEmail()
 		s.Name = e.GetName()
+		s.Language = e.GetLanguage()
 		s.Credential = e.GetCredential()
 		s.CredentialVersion = 1
 		s.Roles = e.GetRoles()
@@ -90,6 +91,7 @@ var eventHandlers = []decider.Option{
 		clearFailures(s.SecondFactor)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRenamed) { s.Name = e.GetName() }),
+	decider.Apply(func(s *userv1.UserState, e *userv1.LanguageSet) { s.Language = e.GetLanguage() }),
 	decider.Apply(func(s *userv1.UserState, e *userv1.EmailChangeRequested) {
 		s.EmailChange = &userv1.EmailChange{
 			Pending: &userv1.PendingToken{Token: e.GetToken(), ExpiresAt: e.GetExpiresAt(), SentAt: e.GetRequestedAt()},

@@ -95,6 +95,7 @@ func burst(t *rapid.T, now int) []proto.Message {
 		{&userv1.RememberDevice{Device: hash('l')}},
 		{&userv1.SetRoles{Roles: rapid.SampledFrom([][]string{nil, {"customer"}, {"admin"}}).Draw(t, "roles")}},
 		{&userv1.RenameUser{Name: "other"}},
+		{&userv1.SetLanguage{Language: "de"}},
 		{
 			&userv1.RequestEmailChange{Email: "else", Token: hash('e'), ValidFor: seconds(100), Authentication: recent},
 			&userv1.ChangeEmail{Token: hash('e')},

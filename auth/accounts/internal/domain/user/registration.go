@@ -16,6 +16,7 @@ func (d decision) register(c *userv1.RegisterUser) (decider.Events, error) {
 	return emit(&userv1.UserRegistered{
 		Email:        c.GetEmail(),
 		Name:         c.GetName(),
+		Language:     c.GetLanguage(),
 		Credential:   c.GetCredential(),
 		Roles:        sortedRoles(c.GetRoles()),
 		Origin:       proto.CloneOf(c.GetOrigin()),

@@ -106,6 +106,7 @@ func samples() []proto.Message {
 		&userv1.SetRoles{Roles: []string{"clerk", "customer"}},
 		&userv1.LockUser{Reason: "reported_stolen"},
 		&userv1.RenameUser{Name: "Ann"},
+		&userv1.SetLanguage{Language: "de"},
 		&userv1.RequestEmailChange{
 			Email:          "ann@example.net",
 			Token:          sampleHash('t'),

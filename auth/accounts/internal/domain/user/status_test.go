@@ -75,6 +75,7 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 		{&userv1.UnlockUser{}, [3]string{user.CodeNotFound, "-", ""}},
 		{&userv1.CheckUser{}, owner("-")},
 		{&userv1.RenameUser{Name: "other"}, owner("")},
+		{&userv1.SetLanguage{Language: "de"}, owner("")},
 		{
 			&userv1.RequestEmailChange{
 				Email:          "else",

@@ -34,12 +34,14 @@ type RegisterUser struct {
 	Email string `protobuf:"bytes,1,opt,name=email,proto3" json:"email,omitempty"`
 	// The name; 1 to 4,096 characters.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// The argon2id string of the password; 1 to 4,096 characters.
+	// The argon2id string of the password, or an imported hash; 1 to 4,096 characters.
 	Credential string `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
 	// The roles, without duplicates; may be empty.
 	Roles []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
 	// Where the request came from.
-	Origin        *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
+	// The language of the user's mails, as a BCP 47 tag; empty if unknown.
+	Language      string `protobuf:"bytes,6,opt,name=language,proto3" json:"language,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -107,6 +109,13 @@ func (x *RegisterUser) GetOrigin() *v1.Origin {
 		return x.Origin
 	}
 	return nil
+}
+
+func (x *RegisterUser) GetLanguage() string {
+	if x != nil {
+		return x.Language
+	}
+	return ""
 }
 
 // BeginAttempt begins an attempt to authenticate as the user, if an attempt is allowed. An attempt that is not
@@ -1048,6 +1057,52 @@ func (x *RenameUser) GetName() string {
 	return ""
 }
 
+// SetLanguage replaces the language of the user's mails.
+type SetLanguage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The language, as a BCP 47 tag; 1 to 35 characters.
+	Language      string `protobuf:"bytes,1,opt,name=language,proto3" json:"language,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLanguage) Reset() {
+	*x = SetLanguage{}
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLanguage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLanguage) ProtoMessage() {}
+
+func (x *SetLanguage) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLanguage.ProtoReflect.Descriptor instead.
+func (*SetLanguage) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *SetLanguage) GetLanguage() string {
+	if x != nil {
+		return x.Language
+	}
+	return ""
+}
+
 // RequestEmailChange records a new e-mail address and a token that was sent to it, at most once a minute. The address
 // only changes with ChangeEmail.
 type RequestEmailChange struct {
@@ -1068,7 +1123,7 @@ type RequestEmailChange struct {
 
 func (x *RequestEmailChange) Reset() {
 	*x = RequestEmailChange{}
-	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[16]
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1135,7 @@ func (x *RequestEmailChange) String() string {
 func (*RequestEmailChange) ProtoMessage() {}
 
 func (x *RequestEmailChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[16]
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1148,7 @@ func (x *RequestEmailChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEmailChange.ProtoReflect.Descriptor instead.
 func (*RequestEmailChange) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{16}
+	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RequestEmailChange) GetEmail() string {
@@ -1144,7 +1199,7 @@ type ChangeEmail struct {
 
 func (x *ChangeEmail) Reset() {
 	*x = ChangeEmail{}
-	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[17]
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1211,7 @@ func (x *ChangeEmail) String() string {
 func (*ChangeEmail) ProtoMessage() {}
 
 func (x *ChangeEmail) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[17]
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1224,7 @@ func (x *ChangeEmail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeEmail.ProtoReflect.Descriptor instead.
 func (*ChangeEmail) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{17}
+	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChangeEmail) GetToken() []byte {
@@ -1197,7 +1252,7 @@ type ForgetUser struct {
 
 func (x *ForgetUser) Reset() {
 	*x = ForgetUser{}
-	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[18]
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1264,7 @@ func (x *ForgetUser) String() string {
 func (*ForgetUser) ProtoMessage() {}
 
 func (x *ForgetUser) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[18]
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1277,7 @@ func (x *ForgetUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetUser.ProtoReflect.Descriptor instead.
 func (*ForgetUser) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{18}
+	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ForgetUser) GetAuthentication() *v1.Authentication {
@@ -1241,7 +1296,7 @@ type CheckUser struct {
 
 func (x *CheckUser) Reset() {
 	*x = CheckUser{}
-	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[19]
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1308,7 @@ func (x *CheckUser) String() string {
 func (*CheckUser) ProtoMessage() {}
 
 func (x *CheckUser) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[19]
+	mi := &file_cqrsflow_accounts_user_v1_commands_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,14 +1321,14 @@ func (x *CheckUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckUser.ProtoReflect.Descriptor instead.
 func (*CheckUser) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{19}
+	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP(), []int{20}
 }
 
 var File_cqrsflow_accounts_user_v1_commands_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_accounts_user_v1_commands_proto_rawDesc = "" +
 	"\n" +
-	"(cqrsflow/accounts/user/v1/commands.proto\x12\x19cqrsflow.accounts.user.v1\x1a&cqrsflow/accounts/type/v1/origin.proto\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\"\xe1\x01\n" +
+	"(cqrsflow/accounts/user/v1/commands.proto\x12\x19cqrsflow.accounts.user.v1\x1a&cqrsflow/accounts/type/v1/origin.proto\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\"\x86\x02\n" +
 	"\fRegisterUser\x12 \n" +
 	"\x05email\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x03\x18\xfe\x01R\x05email\x12\x1e\n" +
@@ -1284,7 +1339,8 @@ const file_cqrsflow_accounts_user_v1_commands_proto_rawDesc = "" +
 	"\xbaH\ar\x05\x10\x01\x18\x80 R\n" +
 	"credential\x12(\n" +
 	"\x05roles\x18\x04 \x03(\tB\x12\xbaH\x0f\x92\x01\f\x10\x10\x18\x01\"\x06r\x04\x10\x01\x18 R\x05roles\x129\n" +
-	"\x06origin\x18\x05 \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06origin\"\x96\x02\n" +
+	"\x06origin\x18\x05 \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06origin\x12#\n" +
+	"\blanguage\x18\x06 \x01(\tB\a\xbaH\x04r\x02\x18#R\blanguage\"\x96\x02\n" +
 	"\fBeginAttempt\x12\x8c\x01\n" +
 	"\aattempt\x18\x01 \x01(\tBr\xbaHo\xba\x01l\n" +
 	"\n" +
@@ -1364,7 +1420,9 @@ const file_cqrsflow_accounts_user_v1_commands_proto_rawDesc = "" +
 	"\n" +
 	"RenameUser\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
-	"\xbaH\ar\x05\x10\x01\x18\x80 R\x04name\"\xb6\x02\n" +
+	"\xbaH\ar\x05\x10\x01\x18\x80 R\x04name\"4\n" +
+	"\vSetLanguage\x12%\n" +
+	"\blanguage\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18#R\blanguage\"\xb6\x02\n" +
 	"\x12RequestEmailChange\x12 \n" +
 	"\x05email\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x03\x18\xfe\x01R\x05email\x12\x1d\n" +
@@ -1392,7 +1450,7 @@ func file_cqrsflow_accounts_user_v1_commands_proto_rawDescGZIP() []byte {
 	return file_cqrsflow_accounts_user_v1_commands_proto_rawDescData
 }
 
-var file_cqrsflow_accounts_user_v1_commands_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_cqrsflow_accounts_user_v1_commands_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_cqrsflow_accounts_user_v1_commands_proto_goTypes = []any{
 	(*RegisterUser)(nil),         // 0: cqrsflow.accounts.user.v1.RegisterUser
 	(*BeginAttempt)(nil),         // 1: cqrsflow.accounts.user.v1.BeginAttempt
@@ -1410,36 +1468,37 @@ var file_cqrsflow_accounts_user_v1_commands_proto_goTypes = []any{
 	(*LockUser)(nil),             // 13: cqrsflow.accounts.user.v1.LockUser
 	(*UnlockUser)(nil),           // 14: cqrsflow.accounts.user.v1.UnlockUser
 	(*RenameUser)(nil),           // 15: cqrsflow.accounts.user.v1.RenameUser
-	(*RequestEmailChange)(nil),   // 16: cqrsflow.accounts.user.v1.RequestEmailChange
-	(*ChangeEmail)(nil),          // 17: cqrsflow.accounts.user.v1.ChangeEmail
-	(*ForgetUser)(nil),           // 18: cqrsflow.accounts.user.v1.ForgetUser
-	(*CheckUser)(nil),            // 19: cqrsflow.accounts.user.v1.CheckUser
-	(*v1.Origin)(nil),            // 20: cqrsflow.accounts.type.v1.Origin
-	(*v1.Authentication)(nil),    // 21: cqrsflow.accounts.type.v1.Authentication
-	(*durationpb.Duration)(nil),  // 22: google.protobuf.Duration
+	(*SetLanguage)(nil),          // 16: cqrsflow.accounts.user.v1.SetLanguage
+	(*RequestEmailChange)(nil),   // 17: cqrsflow.accounts.user.v1.RequestEmailChange
+	(*ChangeEmail)(nil),          // 18: cqrsflow.accounts.user.v1.ChangeEmail
+	(*ForgetUser)(nil),           // 19: cqrsflow.accounts.user.v1.ForgetUser
+	(*CheckUser)(nil),            // 20: cqrsflow.accounts.user.v1.CheckUser
+	(*v1.Origin)(nil),            // 21: cqrsflow.accounts.type.v1.Origin
+	(*v1.Authentication)(nil),    // 22: cqrsflow.accounts.type.v1.Authentication
+	(*durationpb.Duration)(nil),  // 23: google.protobuf.Duration
 }
 var file_cqrsflow_accounts_user_v1_commands_proto_depIdxs = []int32{
-	20, // 0: cqrsflow.accounts.user.v1.RegisterUser.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	20, // 1: cqrsflow.accounts.user.v1.BeginAttempt.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	20, // 2: cqrsflow.accounts.user.v1.CompleteAttempt.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	21, // 3: cqrsflow.accounts.user.v1.ChangePassword.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
-	20, // 4: cqrsflow.accounts.user.v1.ChangePassword.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	22, // 5: cqrsflow.accounts.user.v1.RequestPasswordReset.valid_for:type_name -> google.protobuf.Duration
-	20, // 6: cqrsflow.accounts.user.v1.RequestPasswordReset.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	20, // 7: cqrsflow.accounts.user.v1.ResetPassword.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	21, // 8: cqrsflow.accounts.user.v1.BeginTotpEnrolment.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
-	20, // 9: cqrsflow.accounts.user.v1.BeginTotpEnrolment.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	21, // 10: cqrsflow.accounts.user.v1.ActivateTotp.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
-	20, // 11: cqrsflow.accounts.user.v1.ActivateTotp.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	21, // 12: cqrsflow.accounts.user.v1.RemoveTotp.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
-	20, // 13: cqrsflow.accounts.user.v1.RemoveTotp.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	21, // 14: cqrsflow.accounts.user.v1.ReplaceRecoveryCodes.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
-	20, // 15: cqrsflow.accounts.user.v1.ReplaceRecoveryCodes.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	22, // 16: cqrsflow.accounts.user.v1.RequestEmailChange.valid_for:type_name -> google.protobuf.Duration
-	21, // 17: cqrsflow.accounts.user.v1.RequestEmailChange.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
-	20, // 18: cqrsflow.accounts.user.v1.RequestEmailChange.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	20, // 19: cqrsflow.accounts.user.v1.ChangeEmail.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	21, // 20: cqrsflow.accounts.user.v1.ForgetUser.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
+	21, // 0: cqrsflow.accounts.user.v1.RegisterUser.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	21, // 1: cqrsflow.accounts.user.v1.BeginAttempt.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	21, // 2: cqrsflow.accounts.user.v1.CompleteAttempt.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	22, // 3: cqrsflow.accounts.user.v1.ChangePassword.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
+	21, // 4: cqrsflow.accounts.user.v1.ChangePassword.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	23, // 5: cqrsflow.accounts.user.v1.RequestPasswordReset.valid_for:type_name -> google.protobuf.Duration
+	21, // 6: cqrsflow.accounts.user.v1.RequestPasswordReset.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	21, // 7: cqrsflow.accounts.user.v1.ResetPassword.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	22, // 8: cqrsflow.accounts.user.v1.BeginTotpEnrolment.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
+	21, // 9: cqrsflow.accounts.user.v1.BeginTotpEnrolment.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	22, // 10: cqrsflow.accounts.user.v1.ActivateTotp.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
+	21, // 11: cqrsflow.accounts.user.v1.ActivateTotp.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	22, // 12: cqrsflow.accounts.user.v1.RemoveTotp.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
+	21, // 13: cqrsflow.accounts.user.v1.RemoveTotp.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	22, // 14: cqrsflow.accounts.user.v1.ReplaceRecoveryCodes.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
+	21, // 15: cqrsflow.accounts.user.v1.ReplaceRecoveryCodes.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	23, // 16: cqrsflow.accounts.user.v1.RequestEmailChange.valid_for:type_name -> google.protobuf.Duration
+	22, // 17: cqrsflow.accounts.user.v1.RequestEmailChange.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
+	21, // 18: cqrsflow.accounts.user.v1.RequestEmailChange.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	21, // 19: cqrsflow.accounts.user.v1.ChangeEmail.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	22, // 20: cqrsflow.accounts.user.v1.ForgetUser.authentication:type_name -> cqrsflow.accounts.type.v1.Authentication
 	21, // [21:21] is the sub-list for method output_type
 	21, // [21:21] is the sub-list for method input_type
 	21, // [21:21] is the sub-list for extension type_name
@@ -1458,7 +1517,7 @@ func file_cqrsflow_accounts_user_v1_commands_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cqrsflow_accounts_user_v1_commands_proto_rawDesc), len(file_cqrsflow_accounts_user_v1_commands_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

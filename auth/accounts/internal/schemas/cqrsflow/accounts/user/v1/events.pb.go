@@ -30,14 +30,16 @@ type UserRegistered struct {
 	Email string `protobuf:"bytes,1,opt,name=email,proto3" json:"email,omitempty"`
 	// The name.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// The argon2id string of the password. Its version is 1.
+	// The argon2id string of the password, or an imported hash. Its version is 1.
 	Credential string `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
 	// The roles, sorted.
 	Roles []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
 	// Where the request came from.
 	Origin *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
 	// When the user registered (recorded time).
-	RegisteredAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
+	RegisteredAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
+	// The language of the user's mails, as a BCP 47 tag; empty if unknown.
+	Language      string `protobuf:"bytes,7,opt,name=language,proto3" json:"language,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -112,6 +114,13 @@ func (x *UserRegistered) GetRegisteredAt() *timestamppb.Timestamp {
 		return x.RegisteredAt
 	}
 	return nil
+}
+
+func (x *UserRegistered) GetLanguage() string {
+	if x != nil {
+		return x.Language
+	}
+	return ""
 }
 
 // AttemptBegun records that an attempt to authenticate as the user was allowed to begin.
@@ -1339,6 +1348,61 @@ func (x *UserRenamed) GetRenamedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+// LanguageSet records that the user's mails have another language.
+type LanguageSet struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The language, as a BCP 47 tag.
+	Language string `protobuf:"bytes,1,opt,name=language,proto3" json:"language,omitempty"`
+	// When it was set (recorded time).
+	SetAt         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=set_at,json=setAt,proto3" json:"set_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LanguageSet) Reset() {
+	*x = LanguageSet{}
+	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LanguageSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LanguageSet) ProtoMessage() {}
+
+func (x *LanguageSet) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LanguageSet.ProtoReflect.Descriptor instead.
+func (*LanguageSet) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_accounts_user_v1_events_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *LanguageSet) GetLanguage() string {
+	if x != nil {
+		return x.Language
+	}
+	return ""
+}
+
+func (x *LanguageSet) GetSetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SetAt
+	}
+	return nil
+}
+
 // EmailChangeRequested records that a token was sent to a new e-mail address, which can now replace the current one.
 type EmailChangeRequested struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1358,7 +1422,7 @@ type EmailChangeRequested struct {
 
 func (x *EmailChangeRequested) Reset() {
 	*x = EmailChangeRequested{}
-	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[19]
+	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1434,7 @@ func (x *EmailChangeRequested) String() string {
 func (*EmailChangeRequested) ProtoMessage() {}
 
 func (x *EmailChangeRequested) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[19]
+	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1447,7 @@ func (x *EmailChangeRequested) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmailChangeRequested.ProtoReflect.Descriptor instead.
 func (*EmailChangeRequested) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_user_v1_events_proto_rawDescGZIP(), []int{19}
+	return file_cqrsflow_accounts_user_v1_events_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EmailChangeRequested) GetEmail() string {
@@ -1437,7 +1501,7 @@ type EmailChanged struct {
 
 func (x *EmailChanged) Reset() {
 	*x = EmailChanged{}
-	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[20]
+	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1513,7 @@ func (x *EmailChanged) String() string {
 func (*EmailChanged) ProtoMessage() {}
 
 func (x *EmailChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[20]
+	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1526,7 @@ func (x *EmailChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmailChanged.ProtoReflect.Descriptor instead.
 func (*EmailChanged) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_user_v1_events_proto_rawDescGZIP(), []int{20}
+	return file_cqrsflow_accounts_user_v1_events_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EmailChanged) GetEmail() string {
@@ -1497,7 +1561,7 @@ type UserErased struct {
 
 func (x *UserErased) Reset() {
 	*x = UserErased{}
-	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[21]
+	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1573,7 @@ func (x *UserErased) String() string {
 func (*UserErased) ProtoMessage() {}
 
 func (x *UserErased) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[21]
+	mi := &file_cqrsflow_accounts_user_v1_events_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1586,7 @@ func (x *UserErased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserErased.ProtoReflect.Descriptor instead.
 func (*UserErased) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_accounts_user_v1_events_proto_rawDescGZIP(), []int{21}
+	return file_cqrsflow_accounts_user_v1_events_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UserErased) GetErasedAt() *timestamppb.Timestamp {
@@ -1536,7 +1600,7 @@ var File_cqrsflow_accounts_user_v1_events_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_accounts_user_v1_events_proto_rawDesc = "" +
 	"\n" +
-	"&cqrsflow/accounts/user/v1/events.proto\x12\x19cqrsflow.accounts.user.v1\x1a&cqrsflow/accounts/type/v1/origin.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xec\x01\n" +
+	"&cqrsflow/accounts/user/v1/events.proto\x12\x19cqrsflow.accounts.user.v1\x1a&cqrsflow/accounts/type/v1/origin.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x02\n" +
 	"\x0eUserRegistered\x12\x14\n" +
 	"\x05email\x18\x01 \x01(\tR\x05email\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -1545,7 +1609,8 @@ const file_cqrsflow_accounts_user_v1_events_proto_rawDesc = "" +
 	"credential\x12\x14\n" +
 	"\x05roles\x18\x04 \x03(\tR\x05roles\x129\n" +
 	"\x06origin\x18\x05 \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06origin\x12?\n" +
-	"\rregistered_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\"\x90\x02\n" +
+	"\rregistered_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x12\x1a\n" +
+	"\blanguage\x18\a \x01(\tR\blanguage\"\x90\x02\n" +
 	"\fAttemptBegun\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x16\n" +
 	"\x06factor\x18\x02 \x01(\tR\x06factor\x12!\n" +
@@ -1642,7 +1707,10 @@ const file_cqrsflow_accounts_user_v1_events_proto_rawDesc = "" +
 	"\vUserRenamed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\n" +
-	"renamed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\trenamedAt\"\xf7\x01\n" +
+	"renamed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\trenamedAt\"\\\n" +
+	"\vLanguageSet\x12\x1a\n" +
+	"\blanguage\x18\x01 \x01(\tR\blanguage\x121\n" +
+	"\x06set_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05setAt\"\xf7\x01\n" +
 	"\x14EmailChangeRequested\x12\x14\n" +
 	"\x05email\x18\x01 \x01(\tR\x05email\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\fR\x05token\x129\n" +
@@ -1671,7 +1739,7 @@ func file_cqrsflow_accounts_user_v1_events_proto_rawDescGZIP() []byte {
 	return file_cqrsflow_accounts_user_v1_events_proto_rawDescData
 }
 
-var file_cqrsflow_accounts_user_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_cqrsflow_accounts_user_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_cqrsflow_accounts_user_v1_events_proto_goTypes = []any{
 	(*UserRegistered)(nil),         // 0: cqrsflow.accounts.user.v1.UserRegistered
 	(*AttemptBegun)(nil),           // 1: cqrsflow.accounts.user.v1.AttemptBegun
@@ -1692,57 +1760,59 @@ var file_cqrsflow_accounts_user_v1_events_proto_goTypes = []any{
 	(*UserLocked)(nil),             // 16: cqrsflow.accounts.user.v1.UserLocked
 	(*UserUnlocked)(nil),           // 17: cqrsflow.accounts.user.v1.UserUnlocked
 	(*UserRenamed)(nil),            // 18: cqrsflow.accounts.user.v1.UserRenamed
-	(*EmailChangeRequested)(nil),   // 19: cqrsflow.accounts.user.v1.EmailChangeRequested
-	(*EmailChanged)(nil),           // 20: cqrsflow.accounts.user.v1.EmailChanged
-	(*UserErased)(nil),             // 21: cqrsflow.accounts.user.v1.UserErased
-	(*v1.Origin)(nil),              // 22: cqrsflow.accounts.type.v1.Origin
-	(*timestamppb.Timestamp)(nil),  // 23: google.protobuf.Timestamp
+	(*LanguageSet)(nil),            // 19: cqrsflow.accounts.user.v1.LanguageSet
+	(*EmailChangeRequested)(nil),   // 20: cqrsflow.accounts.user.v1.EmailChangeRequested
+	(*EmailChanged)(nil),           // 21: cqrsflow.accounts.user.v1.EmailChanged
+	(*UserErased)(nil),             // 22: cqrsflow.accounts.user.v1.UserErased
+	(*v1.Origin)(nil),              // 23: cqrsflow.accounts.type.v1.Origin
+	(*timestamppb.Timestamp)(nil),  // 24: google.protobuf.Timestamp
 }
 var file_cqrsflow_accounts_user_v1_events_proto_depIdxs = []int32{
-	22, // 0: cqrsflow.accounts.user.v1.UserRegistered.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 1: cqrsflow.accounts.user.v1.UserRegistered.registered_at:type_name -> google.protobuf.Timestamp
-	22, // 2: cqrsflow.accounts.user.v1.AttemptBegun.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 3: cqrsflow.accounts.user.v1.AttemptBegun.begun_at:type_name -> google.protobuf.Timestamp
-	23, // 4: cqrsflow.accounts.user.v1.AttemptBegun.expires_at:type_name -> google.protobuf.Timestamp
-	22, // 5: cqrsflow.accounts.user.v1.AttemptFailed.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 6: cqrsflow.accounts.user.v1.AttemptFailed.failed_at:type_name -> google.protobuf.Timestamp
-	22, // 7: cqrsflow.accounts.user.v1.AttemptSucceeded.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 8: cqrsflow.accounts.user.v1.AttemptSucceeded.succeeded_at:type_name -> google.protobuf.Timestamp
-	23, // 9: cqrsflow.accounts.user.v1.AttemptExpired.noticed_at:type_name -> google.protobuf.Timestamp
-	23, // 10: cqrsflow.accounts.user.v1.AttemptWithdrawn.withdrawn_at:type_name -> google.protobuf.Timestamp
-	23, // 11: cqrsflow.accounts.user.v1.PasswordRehashed.rehashed_at:type_name -> google.protobuf.Timestamp
-	22, // 12: cqrsflow.accounts.user.v1.PasswordChanged.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 13: cqrsflow.accounts.user.v1.PasswordChanged.changed_at:type_name -> google.protobuf.Timestamp
-	23, // 14: cqrsflow.accounts.user.v1.PasswordResetRequested.expires_at:type_name -> google.protobuf.Timestamp
-	22, // 15: cqrsflow.accounts.user.v1.PasswordResetRequested.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 16: cqrsflow.accounts.user.v1.PasswordResetRequested.requested_at:type_name -> google.protobuf.Timestamp
-	22, // 17: cqrsflow.accounts.user.v1.PasswordReset.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 18: cqrsflow.accounts.user.v1.PasswordReset.reset_at:type_name -> google.protobuf.Timestamp
-	23, // 19: cqrsflow.accounts.user.v1.TotpEnrolmentBegun.expires_at:type_name -> google.protobuf.Timestamp
-	22, // 20: cqrsflow.accounts.user.v1.TotpEnrolmentBegun.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 21: cqrsflow.accounts.user.v1.TotpEnrolmentBegun.begun_at:type_name -> google.protobuf.Timestamp
-	22, // 22: cqrsflow.accounts.user.v1.TotpActivated.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 23: cqrsflow.accounts.user.v1.TotpActivated.activated_at:type_name -> google.protobuf.Timestamp
-	22, // 24: cqrsflow.accounts.user.v1.TotpRemoved.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 25: cqrsflow.accounts.user.v1.TotpRemoved.removed_at:type_name -> google.protobuf.Timestamp
-	22, // 26: cqrsflow.accounts.user.v1.RecoveryCodesReplaced.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 27: cqrsflow.accounts.user.v1.RecoveryCodesReplaced.replaced_at:type_name -> google.protobuf.Timestamp
-	23, // 28: cqrsflow.accounts.user.v1.DeviceRemembered.remembered_at:type_name -> google.protobuf.Timestamp
-	23, // 29: cqrsflow.accounts.user.v1.RolesSet.set_at:type_name -> google.protobuf.Timestamp
-	23, // 30: cqrsflow.accounts.user.v1.UserLocked.locked_at:type_name -> google.protobuf.Timestamp
-	23, // 31: cqrsflow.accounts.user.v1.UserUnlocked.unlocked_at:type_name -> google.protobuf.Timestamp
-	23, // 32: cqrsflow.accounts.user.v1.UserRenamed.renamed_at:type_name -> google.protobuf.Timestamp
-	23, // 33: cqrsflow.accounts.user.v1.EmailChangeRequested.expires_at:type_name -> google.protobuf.Timestamp
-	22, // 34: cqrsflow.accounts.user.v1.EmailChangeRequested.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 35: cqrsflow.accounts.user.v1.EmailChangeRequested.requested_at:type_name -> google.protobuf.Timestamp
-	22, // 36: cqrsflow.accounts.user.v1.EmailChanged.origin:type_name -> cqrsflow.accounts.type.v1.Origin
-	23, // 37: cqrsflow.accounts.user.v1.EmailChanged.changed_at:type_name -> google.protobuf.Timestamp
-	23, // 38: cqrsflow.accounts.user.v1.UserErased.erased_at:type_name -> google.protobuf.Timestamp
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	23, // 0: cqrsflow.accounts.user.v1.UserRegistered.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 1: cqrsflow.accounts.user.v1.UserRegistered.registered_at:type_name -> google.protobuf.Timestamp
+	23, // 2: cqrsflow.accounts.user.v1.AttemptBegun.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 3: cqrsflow.accounts.user.v1.AttemptBegun.begun_at:type_name -> google.protobuf.Timestamp
+	24, // 4: cqrsflow.accounts.user.v1.AttemptBegun.expires_at:type_name -> google.protobuf.Timestamp
+	23, // 5: cqrsflow.accounts.user.v1.AttemptFailed.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 6: cqrsflow.accounts.user.v1.AttemptFailed.failed_at:type_name -> google.protobuf.Timestamp
+	23, // 7: cqrsflow.accounts.user.v1.AttemptSucceeded.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 8: cqrsflow.accounts.user.v1.AttemptSucceeded.succeeded_at:type_name -> google.protobuf.Timestamp
+	24, // 9: cqrsflow.accounts.user.v1.AttemptExpired.noticed_at:type_name -> google.protobuf.Timestamp
+	24, // 10: cqrsflow.accounts.user.v1.AttemptWithdrawn.withdrawn_at:type_name -> google.protobuf.Timestamp
+	24, // 11: cqrsflow.accounts.user.v1.PasswordRehashed.rehashed_at:type_name -> google.protobuf.Timestamp
+	23, // 12: cqrsflow.accounts.user.v1.PasswordChanged.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 13: cqrsflow.accounts.user.v1.PasswordChanged.changed_at:type_name -> google.protobuf.Timestamp
+	24, // 14: cqrsflow.accounts.user.v1.PasswordResetRequested.expires_at:type_name -> google.protobuf.Timestamp
+	23, // 15: cqrsflow.accounts.user.v1.PasswordResetRequested.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 16: cqrsflow.accounts.user.v1.PasswordResetRequested.requested_at:type_name -> google.protobuf.Timestamp
+	23, // 17: cqrsflow.accounts.user.v1.PasswordReset.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 18: cqrsflow.accounts.user.v1.PasswordReset.reset_at:type_name -> google.protobuf.Timestamp
+	24, // 19: cqrsflow.accounts.user.v1.TotpEnrolmentBegun.expires_at:type_name -> google.protobuf.Timestamp
+	23, // 20: cqrsflow.accounts.user.v1.TotpEnrolmentBegun.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 21: cqrsflow.accounts.user.v1.TotpEnrolmentBegun.begun_at:type_name -> google.protobuf.Timestamp
+	23, // 22: cqrsflow.accounts.user.v1.TotpActivated.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 23: cqrsflow.accounts.user.v1.TotpActivated.activated_at:type_name -> google.protobuf.Timestamp
+	23, // 24: cqrsflow.accounts.user.v1.TotpRemoved.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 25: cqrsflow.accounts.user.v1.TotpRemoved.removed_at:type_name -> google.protobuf.Timestamp
+	23, // 26: cqrsflow.accounts.user.v1.RecoveryCodesReplaced.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 27: cqrsflow.accounts.user.v1.RecoveryCodesReplaced.replaced_at:type_name -> google.protobuf.Timestamp
+	24, // 28: cqrsflow.accounts.user.v1.DeviceRemembered.remembered_at:type_name -> google.protobuf.Timestamp
+	24, // 29: cqrsflow.accounts.user.v1.RolesSet.set_at:type_name -> google.protobuf.Timestamp
+	24, // 30: cqrsflow.accounts.user.v1.UserLocked.locked_at:type_name -> google.protobuf.Timestamp
+	24, // 31: cqrsflow.accounts.user.v1.UserUnlocked.unlocked_at:type_name -> google.protobuf.Timestamp
+	24, // 32: cqrsflow.accounts.user.v1.UserRenamed.renamed_at:type_name -> google.protobuf.Timestamp
+	24, // 33: cqrsflow.accounts.user.v1.LanguageSet.set_at:type_name -> google.protobuf.Timestamp
+	24, // 34: cqrsflow.accounts.user.v1.EmailChangeRequested.expires_at:type_name -> google.protobuf.Timestamp
+	23, // 35: cqrsflow.accounts.user.v1.EmailChangeRequested.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 36: cqrsflow.accounts.user.v1.EmailChangeRequested.requested_at:type_name -> google.protobuf.Timestamp
+	23, // 37: cqrsflow.accounts.user.v1.EmailChanged.origin:type_name -> cqrsflow.accounts.type.v1.Origin
+	24, // 38: cqrsflow.accounts.user.v1.EmailChanged.changed_at:type_name -> google.protobuf.Timestamp
+	24, // 39: cqrsflow.accounts.user.v1.UserErased.erased_at:type_name -> google.protobuf.Timestamp
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_cqrsflow_accounts_user_v1_events_proto_init() }
@@ -1756,7 +1826,7 @@ func file_cqrsflow_accounts_user_v1_events_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cqrsflow_accounts_user_v1_events_proto_rawDesc), len(file_cqrsflow_accounts_user_v1_events_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -505,7 +505,7 @@ type UserState struct {
 	MfaRequired bool `protobuf:"varint,7,opt,name=mfa_required,json=mfaRequired,proto3" json:"mfa_required,omitempty"`
 	// When the user registered.
 	RegisteredAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
-	// The argon2id string of the password.
+	// The argon2id string of the password, or an imported hash until the first login.
 	Credential string `protobuf:"bytes,9,opt,name=credential,proto3" json:"credential,omitempty"`
 	// The version of the password, starting at 1. Rehashing the same password does not change the version.
 	CredentialVersion int64 `protobuf:"varint,10,opt,name=credential_version,json=credentialVersion,proto3" json:"credential_version,omitempty"`
@@ -532,7 +532,9 @@ type UserState struct {
 	// The last requested change of the e-mail address; unset if there was none.
 	EmailChange *EmailChange `protobuf:"bytes,21,opt,name=email_change,json=emailChange,proto3" json:"email_change,omitempty"`
 	// When the user last gave the right password or code; unset until then.
-	LastLoginAt   *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=last_login_at,json=lastLoginAt,proto3" json:"last_login_at,omitempty"`
+	LastLoginAt *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=last_login_at,json=lastLoginAt,proto3" json:"last_login_at,omitempty"`
+	// The language of the user's mails, as a BCP 47 tag; empty if unknown.
+	Language      string `protobuf:"bytes,23,opt,name=language,proto3" json:"language,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -721,6 +723,13 @@ func (x *UserState) GetLastLoginAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *UserState) GetLanguage() string {
+	if x != nil {
+		return x.Language
+	}
+	return ""
+}
+
 var File_cqrsflow_accounts_user_v1_state_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_accounts_user_v1_state_proto_rawDesc = "" +
@@ -756,7 +765,7 @@ const file_cqrsflow_accounts_user_v1_state_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\fR\x06device\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12?\n" +
 	"\rremembered_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\frememberedAt\x12\x1a\n" +
-	"\bfailures\x18\x04 \x01(\x05R\bfailures\"\xeb\b\n" +
+	"\bfailures\x18\x04 \x01(\x05R\bfailures\"\x87\t\n" +
 	"\tUserState\x12=\n" +
 	"\x06status\x18\x01 \x01(\x0e2%.cqrsflow.accounts.user.v1.UserStatusR\x06status\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x120\n" +
@@ -782,7 +791,8 @@ const file_cqrsflow_accounts_user_v1_state_proto_rawDesc = "" +
 	"\x11sessions_ended_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\x0fsessionsEndedAt\x12!\n" +
 	"\fsession_kept\x18\x14 \x01(\tR\vsessionKept\x12I\n" +
 	"\femail_change\x18\x15 \x01(\v2&.cqrsflow.accounts.user.v1.EmailChangeR\vemailChange\x12>\n" +
-	"\rlast_login_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\vlastLoginAt*Y\n" +
+	"\rlast_login_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\vlastLoginAt\x12\x1a\n" +
+	"\blanguage\x18\x17 \x01(\tR\blanguage*Y\n" +
 	"\n" +
 	"UserStatus\x12\x1b\n" +
 	"\x17USER_STATUS_UNSPECIFIED\x10\x00\x12\x16\n" +
