@@ -4,9 +4,12 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -124,6 +127,7 @@ func administersUsers(d *running) {
 		t.Errorf("an erased user is in the list: %s", out)
 	}
 
+	importsUsers(d)
 	d.client(1, "user", "lock", "nobody-here")
 	d.client(2, "user", "lock", "no body")
 
@@ -139,4 +143,27 @@ func administersUsers(d *running) {
 			t.Errorf("%s without the token: %s", path, resp.Status)
 		}
 	}
+}
+
+// An import of several batches completes an earlier, partial import. A file with an invalid line changes nothing.
+func importsUsers(d *running) {
+	t := d.t
+	t.Helper()
+	const hash = "$2y$04$V8IKXQj9/LC2URugz1q3vOvHJgO.l6g2WaidIBUZZDaRXiCDL6cZ2"
+	var lines []string
+	for i := range 210 {
+		lines = append(lines, fmt.Sprintf(`{"email": "u%d@example.org", "name": "U", "passwordHash": %q}`, i, hash))
+	}
+
+	run := func(input string) (int, string, string) {
+		return runCLI(t, input, nil, "user", "import", "-", "--data", d.dir)
+	}
+	code, _, errs := run(strings.Join(lines, "\n") + "\n{}")
+	assert.Equal(t, 1, code)
+	assert.Contains(t, errs, "line 211: ")
+
+	_, out, errs := run(lines[0])
+	assert.Regexp(t, `created +1\n`, out, errs)
+	_, out, errs = run(strings.Join(lines, "\n"))
+	assert.Regexp(t, `created +209\n.*exists +1\n`, out, errs)
 }

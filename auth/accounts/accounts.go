@@ -78,7 +78,7 @@ func (c Config) Part() cqrsflow.Part {
 				{
 					Name:    "user",
 					Group:   "Security",
-					Help:    "Manage users: create, list, lock and erase them, and change their roles.",
+					Help:    "Manage users: create, import, list, lock and erase them, and change their roles.",
 					Grammar: new(newUserCmd()),
 				},
 				{

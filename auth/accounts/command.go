@@ -18,6 +18,7 @@ import (
 // role.
 type userCmd struct {
 	Create      userCreateCmd      `cmd:"" help:"Create a user, such as the first administrator. The e-mail address does not have to be confirmed."`
+	Import      userImportCmd      `cmd:"" help:"Import users with their bcrypt or Argon2 password hashes. Existing accounts are not changed, so an interrupted import can be repeated."`
 	List        userListCmd        `cmd:"" help:"List users, latest first."`
 	Roles       userRolesCmd       `cmd:"" help:"Replace the roles of a user, effective immediately."`
 	Lock        userLockCmd        `cmd:"" help:"Lock a user and end all sessions of the user."`
@@ -34,6 +35,7 @@ func newUserCmd() userCmd {
 	userFlags := func() oneUserFlags { return oneUserFlags{OpsFlags: opsFlags()} }
 	return userCmd{
 		Create:      userCreateCmd{OpsFlags: opsFlags()},
+		Import:      userImportCmd{OpsFlags: opsFlags()},
 		List:        userListCmd{OpsFlags: opsFlags()},
 		Roles:       userRolesCmd{oneUserFlags: userFlags()},
 		Lock:        userLockCmd{oneUserFlags: userFlags()},

@@ -28,6 +28,27 @@ func (s *Store) List(ctx context.Context, limit int, afterID string) ([]Row[*use
 	return s.Users.queryRows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", afterID, limit)
 }
 
+// ImportedHashes returns one of the imported password hashes for each combination of algorithm and parameters that is
+// still in use. The keys identify the combinations.
+func (s *Store) ImportedHashes(ctx context.Context) (map[string]string, error) {
+	// The recursion reads one index entry for each combination, whereas DISTINCT would read one for each user.
+	// ForEachRow returns the error of Query.
+	rows, _ := s.pool.Query(ctx, `WITH RECURSIVE samples AS (
+			SELECT ''::text AS cost, ''::text AS hash
+			UNION ALL
+			SELECT following.* FROM samples, LATERAL (
+				SELECT imported_cost, state->>'credential' FROM {accounts}.users
+				WHERE imported_cost > samples.cost ORDER BY imported_cost LIMIT 1) AS following)
+		SELECT cost, hash FROM samples WHERE cost <> ''`)
+	hashes := map[string]string{}
+	var cost, hash string
+	_, err := pgx.ForEachRow(rows, []any{&cost, &hash}, func() error {
+		hashes[cost] = hash
+		return nil
+	})
+	return hashes, classifyError(err)
+}
+
 // SessionsOf returns at most maxSessionsPerUser sessions of a user that have not ended, the latest first.
 func (s *Store) SessionsOf(
 	ctx context.Context,

@@ -29,6 +29,7 @@ func (s *Service) Operator() http.Handler {
 	routes := []route{
 		{method: http.MethodGet, path: "/users", handle: s.listUsers},
 		{method: http.MethodPost, path: "/users", handle: s.createUser},
+		{method: http.MethodPost, path: "/users/import", handle: s.importUsers},
 		{method: http.MethodGet, path: "/users/{id}", handle: s.getUser},
 		{method: http.MethodPost, path: "/users/{id}/roles", handle: s.setRoles},
 		{method: http.MethodPost, path: "/users/{id}/lock", handle: s.lockUser},
@@ -70,7 +71,7 @@ const (
 	maxPageSize     = 200
 )
 
-// listUsers handles GET /v1/users. The latest users come first.
+// listUsers handles GET /v1/users. The latest users come first, apart from users who were imported with their IDs.
 func (s *Service) listUsers(c *call) error {
 	query := c.r.URL.Query()
 	for name := range query {

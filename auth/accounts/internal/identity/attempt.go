@@ -51,6 +51,8 @@ type attempt struct {
 	// state is the user's state just after the attempt began.
 	state   *userv1.UserState
 	begunAt time.Time
+	// wrongPasswordTime is how long it took to verify a wrong password. It is 0 in all other cases.
+	wrongPasswordTime time.Duration
 }
 
 // beginAttempt begins an attempt at the account, and then at the sources. Each of them can reject the attempt. The

@@ -42,7 +42,7 @@ type Passwords interface {
 	Hash(ctx context.Context, plain secret.Text) (phc string, err error)
 	// Verify reports whether phc is the hash of the password.
 	Verify(ctx context.Context, plain secret.Text, phc string) (bool, error)
-	// NeedsRehash reports whether a hash has outdated parameters.
+	// NeedsRehash reports whether a hash is imported or has outdated parameters.
 	NeedsRehash(phc string) bool
 	// Dummy returns a hash that no password matches.
 	Dummy() string

@@ -4,6 +4,7 @@ package identity
 
 import (
 	"context"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 )
@@ -19,6 +20,11 @@ func Routes() (out []string) {
 
 // CleanUp calls cleanUp, as Run does at its start and every hour.
 func (s *Service) CleanUp(ctx context.Context) error { return s.cleanUp(ctx) }
+
+// UpdatePadding measures the imported hashes, as Run does every ten seconds.
+func (s *Service) UpdatePadding(ctx context.Context) error {
+	return s.updatePadding(ctx, map[string]time.Duration{})
+}
 
 // PublishChanges publishes all pending changes, as Run does every ten seconds.
 func (s *Service) PublishChanges(ctx context.Context) error { return s.publishChanges(ctx, "") }

@@ -239,19 +239,22 @@ func matchSegment(pattern, segment string) bool {
 func isWildcard(segment string) bool { return strings.HasPrefix(segment, "{") }
 
 // readJSON decodes the body: one JSON object without unknown fields.
-func (c *call) readJSON(into any) error {
+func (c *call) readJSON(into any) error { return c.readJSONUpTo(maxBody, into) }
+
+// readJSONUpTo is like readJSON, for a body of at most maxBytes.
+func (c *call) readJSONUpTo(maxBytes int64, into any) error {
 	mediaType, _, err := mime.ParseMediaType(c.r.Header.Get("Content-Type"))
 	if err != nil || mediaType != "application/json" {
 		return newProblem(http.StatusUnsupportedMediaType, "unsupported_media_type", "Unsupported media type",
 			"The body must be application/json.")
 	}
 
-	body, err := io.ReadAll(http.MaxBytesReader(c.w, c.r.Body, maxBody))
+	body, err := io.ReadAll(http.MaxBytesReader(c.w, c.r.Body, maxBytes))
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):
 		return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large",
-			fmt.Sprintf("The body is larger than %d bytes.", maxBody))
+			fmt.Sprintf("The body is larger than %d bytes.", maxBytes))
 	case err != nil:
 		return httpserver.Malformed("The body cannot be read.")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"net/http"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
@@ -30,6 +31,10 @@ func (s *Service) login(c *call) error {
 
 	passwordAttempt, err := s.attemptPassword(c, email, secret.Of(in.Password))
 	if err != nil {
+		if passwordAttempt != nil && passwordAttempt.wrongPasswordTime > 0 {
+			s.padFailure(c.ctx, passwordAttempt.wrongPasswordTime)
+		}
+
 		return err
 	}
 
@@ -74,12 +79,14 @@ func (s *Service) verifyPassword(ctx context.Context, passwordAttempt *attempt, 
 		storedHash = s.cfg.Passwords.Dummy()
 	}
 
+	start := time.Now()
 	ok, err := s.cfg.Passwords.Verify(ctx, plain, storedHash)
 	switch {
 	case err != nil:
 		passwordAttempt.withdraw()
 		return err
 	case !ok:
+		passwordAttempt.wrongPasswordTime = time.Since(start)
 		passwordAttempt.fail(ctx, passwordAttempt.state.GetCredentialVersion())
 		return invalidCredentials()
 	}
@@ -139,8 +146,8 @@ func hideRejection(err error) error {
 	return err
 }
 
-// rehashLater replaces a hash that has outdated parameters. This is only possible at login, when the plain password is
-// available.
+// rehashLater replaces a hash that is imported or has outdated parameters. This is only possible at login, when the
+// plain password is available.
 func (s *Service) rehashLater(a *attempt, plain secret.Text) {
 	if !s.cfg.Passwords.NeedsRehash(a.state.GetCredential()) {
 		return

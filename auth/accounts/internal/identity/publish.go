@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -87,8 +89,12 @@ func (s *Service) publishChange(ctx context.Context, change accountdb.Change) er
 	return s.cfg.Accounts.MarkSent(ctx, change)
 }
 
-// Run publishes pending changes to Kafka and deletes obsolete rows until ctx ends.
+// Run publishes pending changes to Kafka, deletes obsolete rows and measures imported hashes until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
+	var measuring sync.WaitGroup
+	defer measuring.Wait()
+	measuring.Go(func() { s.maintainPadding(ctx) })
+
 	var lastCleanup time.Time
 	for ctx.Err() == nil {
 		if err := s.publishChanges(ctx, ""); err != nil && ctx.Err() == nil {
@@ -137,7 +143,7 @@ func (s *Service) cleanUp(ctx context.Context) error {
 	if allReadable && (reencrypted > 0 || len(keyIDs) > 1) {
 		s.cfg.Logger.Info("the current key encrypts all second factors",
 			"current", keyIDs[0], "older", keyIDs[1:], "changed", reencrypted,
-			"keepOlderFor", max(s.cfg.SessionIdle, confirmationLifetime).String())
+			"keepOlderFor", max(s.cfg.SessionIdle, mail.ConfirmationLifetime).String())
 	}
 
 	return nil

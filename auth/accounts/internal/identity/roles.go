@@ -23,7 +23,9 @@ const (
 var builtInRoles = []string{roleAdmin, "auditor", "clerk", roleCustomer}
 
 // checkRoles rejects malformed and unknown roles. A misspelt role would otherwise silently permit nothing.
-func (s *Service) checkRoles(roles []string) error {
+func (s *Service) checkRoles(roles []string) error { return checkRolesAmong(roles, s.cfg.Roles) }
+
+func checkRolesAmong(roles, available []string) error {
 	seen := map[string]bool{}
 	for _, role := range roles {
 		if !isRole(role) || seen[role] || len(roles) > maxRolesPerUser {
@@ -37,8 +39,8 @@ func (s *Service) checkRoles(roles []string) error {
 	}
 
 	for _, role := range roles {
-		if !slices.Contains(s.cfg.Roles, role) {
-			return unknownRole(role, s.cfg.Roles)
+		if !slices.Contains(available, role) {
+			return unknownRole(role, available)
 		}
 	}
 

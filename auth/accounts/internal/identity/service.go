@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -27,6 +28,8 @@ type Service struct {
 	backgroundSlots, mailSlots taskSlots
 	// mailLimiter limits the mails that clients can trigger by entering an address.
 	mailLimiter mailLimiter
+	// padding is the time.Duration to which the verification of a wrong password is extended: see padFailure.
+	padding atomic.Int64
 }
 
 // keys contains separate keys for each purpose. All are derived from Config.Secrets.

@@ -101,8 +101,9 @@ func parse(phc string) (parsedHash, error) {
 	return hash, nil
 }
 
-// NeedsRehash reports whether a stored hash should be replaced at the next successful login. That is the case if its
-// lengths are outdated, or if its parameters differ from the configured parameters, even if they are higher.
+// NeedsRehash reports whether a stored hash should be replaced at the next successful login. That is the case if it
+// is imported, if its lengths are outdated, or if its parameters differ from the configured ones, even if they are
+// higher.
 func NeedsRehash(phc string, configured Params) bool {
 	h, err := parse(phc)
 	return err != nil || h.params != configured || len(h.salt) != saltLen || len(h.key) != keyLen

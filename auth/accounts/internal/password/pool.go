@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -27,8 +28,8 @@ type Config struct {
 }
 
 // Pool hashes and verifies a limited number of passwords in parallel. Whatever the load, it needs memory for Concurrent
-// times Params.Memory, and about as much again that the garbage collector has not yet reclaimed. It starts no
-// goroutines, and is safe for concurrent use.
+// times Params.Memory, and about as much again that the garbage collector has not yet reclaimed. An imported
+// hash can take up to 128 MiB instead. A Pool starts no goroutines, and is safe for concurrent use.
 type Pool struct {
 	params Params
 	derive deriveFunc
@@ -104,20 +105,39 @@ func (p *Pool) Hash(ctx context.Context, password secret.Text) (string, error) {
 	return h.String(), nil
 }
 
-// Verify reports whether phc is the hash of the password. Errors are like those of Hash, or wrap event.ErrUndecodable
-// if phc is malformed.
+// Verify reports whether phc is the hash of the password. The hash is a result of Hash or of Import. Errors are like
+// those of Hash, or wrap event.ErrUndecodable if phc is malformed.
 func (p *Pool) Verify(ctx context.Context, password secret.Text, phc string) (bool, error) {
-	h, err := parse(phc)
+	matches, err := p.matcherOf(phc)
 	if err != nil {
 		return false, err
 	}
 
 	ok := false
-	if err := p.runLimited(ctx, func() { ok = h.matches(password.Reveal(), p.derive) }); err != nil {
+	if err := p.runLimited(ctx, func() { ok = matches(password.Reveal()) }); err != nil {
 		return false, fmt.Errorf("verify a password: %w", err)
 	}
 
 	return ok, nil
+}
+
+// matcherOf parses a stored hash. Its error wraps event.ErrUndecodable.
+func (p *Pool) matcherOf(stored string) (matcher, error) {
+	if hash, isImported := strings.CutPrefix(stored, importedPrefix); isImported {
+		matches, err := parseImported(hash)
+		if err != nil {
+			return nil, fmt.Errorf("%w: the imported password hash %w", event.ErrUndecodable, err)
+		}
+
+		return matches, nil
+	}
+
+	hash, err := parse(stored)
+	if err != nil {
+		return nil, err
+	}
+
+	return func(password string) bool { return hash.matches(password, p.derive) }, nil
 }
 
 // NeedsRehash reports whether a stored hash should be replaced now that its password is known.
