@@ -112,6 +112,8 @@ nav:
           - guides/migrating-from-a-table.md
       - Secure:
           - guides/accounts.md
+          - guides/account-mails.md
+          - guides/importing-users.md
           - guides/oidc.md
           - guides/policies.md
           - guides/relations.md
@@ -142,6 +144,7 @@ nav:
           - runbook/gateway.md
           - runbook/limits-fall-back.md
           - runbook/torn-transaction.md
+          - runbook/mails-fail.md
           - runbook/missing-keys.md
           - runbook/no-pods.md
           - runbook/not-ready.md

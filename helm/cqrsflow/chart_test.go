@@ -64,7 +64,9 @@ identity:
   existingSecret: users
   tokenKeysSecret: signing
   mailFrom: Shop <shop@example.com>
-  smtp: {addr: "mail:587", username: shop, existingSecret: smtp}
+  mailLanguage: de
+  mailTemplates: {files: {register.de.txt: "Grüße\n\n{{.Link}}\n"}}
+  smtp: {addr: "mail:587", username: shop, existingSecret: smtp, encryption: tls, helo: shop.example, caSecret: ca}
 networkPolicy:
   httpFrom: [{podSelector: {matchLabels: {app: nginx}}}]
   opsFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
@@ -140,8 +142,8 @@ func TestIdentity(t *testing.T) {
 		}
 	}
 
-	if s := got["smtp"].(map[string]any); s["addr"] != "mail:25" || s["encryption"] != "starttls" {
-		t.Errorf("got the SMTP settings %v, want mail:25 with starttls", s)
+	if s := got["smtp"].(map[string]any); s["addr"] != "mail:25" || s["encryption"] != nil {
+		t.Errorf("got the SMTP settings %v, want mail:25 with the default encryption", s)
 	}
 
 	spec := find[appsv1.Deployment](t, objects, "shop-cqrsflow-identity").Spec.Template.Spec

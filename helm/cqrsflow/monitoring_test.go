@@ -25,6 +25,7 @@ func metrics(t *testing.T) map[string]bool {
 		"consumers/server/collector.go",
 		"consumers/server/metrics.go",
 		"internal/app/metrics.go",
+		"auth/accounts/mails.go",
 		"gateway/gateway.go",
 		"gateway/sharedlimits.go",
 		"internal/app/workers.go",

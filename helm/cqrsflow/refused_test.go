@@ -184,6 +184,10 @@ func TestRefused(t *testing.T) {
 			"kubectl create secret generic cqrsflow-token-keys",
 		},
 		"users without mail": {users + "  smtp: {addr: ''}", "set identity.smtp.addr, such as mail:587"},
+		"two sources of mail templates": {
+			users + "  mailTemplates: {existingConfigMap: texts, files: {register.de.txt: text}}",
+			"both files and existingConfigMap",
+		},
 		"SMTP without password": {
 			users + "  smtp: {addr: 'mail:25', username: u}",
 			"identity.smtp.existingSecret must name",

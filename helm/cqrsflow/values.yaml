@@ -132,11 +132,25 @@ identity:
   tokenKeysSecret: ""
   # Sender of mails, such as Shop <shop@example.com>. Required by the role identity.
   mailFrom: ""
+  # Language of mails to users whose language is unknown or has no text, such as de or pt-BR.
+  mailLanguage: en
+  mailTemplates:
+    # Your own mail texts, by file name such as register.de.txt: docs/guides/account-mails.md. A change restarts the
+    # role identity.
+    files: {}
+    # A ConfigMap with such files, instead of files. After a change, restart the role identity yourself.
+    existingConfigMap: ""
   smtp:
     # SMTP server, host:port. Required by the role identity.
     addr: ""
-    # One of starttls, tls, none.
-    encryption: starttls
+    # One of starttls, tls, none. If empty, it is tls for port 465, and starttls for other ports.
+    encryption: ""
+    # Host name with which the client greets the server (EHLO). If empty, it is the domain of mailFrom.
+    helo: ""
+    # Secret with the CA certificates to trust. If empty, the image's certificates are trusted.
+    caSecret: ""
+    # Key of the certificates in that Secret.
+    caKey: ca.crt
     # User name for the SMTP server; empty for no login.
     username: ""
     # Secret with the password.

@@ -70,7 +70,7 @@ var metricSections = []struct {
 		[]string{"gateway_", "live_", "route_", "worker_"},
 	},
 	{"Inbound topics", "The role `api` exports this metric if there is an `inbound.Part`.", []string{"inbound_"}},
-	{"Accounts", "The role `identity` exports this metric.", []string{"authentication_"}},
+	{"Accounts", "The role `identity` exports these metrics.", []string{"authentication_", "mails_"}},
 	{"Personal data", "An application with `personaldata.Part` exports this metric.", []string{"personal_data_"}},
 }
 

@@ -164,6 +164,13 @@ CqrsflowWorkerFails:
   severity: warning
   summary: '{{ "the worker {{ $labels.worker }} keeps failing" }}'
   runbook: worker-fails
+{{- /* Single rejected recipients are typos. If all are rejected, the server probably does not relay for this client. */}}
+CqrsflowMailsFail:
+  expr: sum by (namespace) (increase(cqrsflow_mails_total{result="failed"}[30m])) > 0 or (sum by (namespace) (increase(cqrsflow_mails_total{result="rejected"}[6h])) >= 5 unless sum by (namespace) (increase(cqrsflow_mails_total{result="sent"}[6h])) > 0)
+  for: 1m
+  severity: warning
+  summary: '{{ "mails are not sent, so users cannot register or reset their passwords" }}'
+  runbook: mails-fail
 CqrsflowPersonalDataKeys:
   expr: sum by (namespace, reason) (increase(cqrsflow_personal_data_key_errors_total[2m]) > 0 or (cqrsflow_personal_data_key_errors_total unless cqrsflow_personal_data_key_errors_total offset 2m)) > 0
   for: 3m

@@ -147,6 +147,13 @@ kafka:
 {{- end -}}
 {{- end -}}
 
+{{/* The name of the ConfigMap with mail templates; empty if the built-in texts apply. */}}
+{{- define "cqrsflow.mailTemplates" -}}
+{{- with .Values.identity.mailTemplates -}}
+{{- .existingConfigMap | default (ternary (printf "%s-mail-templates" (include "cqrsflow.fullname" $)) "" (not (empty .files))) -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The settings of a role. Called with root, name, role. */}}
 {{- define "cqrsflow.config" -}}
 {{- $config := include "cqrsflow.config.kafka" (dict "root" .root "kafka" .role.kafka) | fromYaml -}}
@@ -170,10 +177,22 @@ kafka:
 {{- end -}}
 {{- if has "identity" .role.needs -}}
 {{- with .root.Values.identity -}}
-{{- $users := dict "issuer" .issuer "public_url" .publicURL "product" .product "token_keys" "/etc/cqrsflow/token-keys" "mail_from" .mailFrom -}}
+{{- $users := dict "issuer" .issuer "public_url" .publicURL "product" .product "token_keys" "/etc/cqrsflow/token-keys" "mail_from" .mailFrom "mail_language" .mailLanguage -}}
+{{- if include "cqrsflow.mailTemplates" $.root -}}
+{{- $_ := set $users "mail_templates" "/etc/cqrsflow/mail-templates" -}}
+{{- end -}}
 {{- with .smtp -}}
 {{- if .addr -}}
-{{- $_ := set $users "smtp" (dict "addr" .addr "encryption" .encryption "username" .username) -}}
+{{- $smtp := dict "addr" .addr "username" .username -}}
+{{- range $key, $value := dict "encryption" .encryption "helo" .helo -}}
+{{- if $value -}}
+{{- $_ := set $smtp $key $value -}}
+{{- end -}}
+{{- end -}}
+{{- if .caSecret -}}
+{{- $_ := set $smtp "ca_file" (printf "/etc/cqrsflow/smtp-ca/%s" .caKey) -}}
+{{- end -}}
+{{- $_ := set $users "smtp" $smtp -}}
 {{- end -}}
 {{- end -}}
 {{- $_ := set $config "identity" $users -}}
@@ -302,6 +321,12 @@ kafka:
 {{- end }}
 {{- if has "identity" .needs }}
 - {name: token-keys, mountPath: /etc/cqrsflow/token-keys, readOnly: true}
+{{- if .root.Values.identity.smtp.caSecret }}
+- {name: smtp-ca, mountPath: /etc/cqrsflow/smtp-ca, readOnly: true}
+{{- end }}
+{{- if include "cqrsflow.mailTemplates" .root }}
+- {name: mail-templates, mountPath: /etc/cqrsflow/mail-templates, readOnly: true}
+{{- end }}
 {{- end }}
 {{- if and (has "principals" .needs) (include "cqrsflow.policies" .root) }}
 - {name: policies, mountPath: /etc/cqrsflow/policies, readOnly: true}
@@ -344,6 +369,14 @@ kafka:
 {{- if has "identity" .needs }}
 - name: token-keys
   secret: {secretName: {{ .root.Values.identity.tokenKeysSecret | quote }}, defaultMode: 0440}
+{{- with .root.Values.identity.smtp.caSecret }}
+- name: smtp-ca
+  secret: {secretName: {{ quote . }}, defaultMode: 0440}
+{{- end }}
+{{- with include "cqrsflow.mailTemplates" .root }}
+- name: mail-templates
+  configMap: {name: {{ . }}}
+{{- end }}
 {{- end }}
 {{- if has "principals" .needs }}
 {{- with get . "policies" | default (include "cqrsflow.policies" .root) }}
@@ -462,6 +495,9 @@ metadata:
     {{- end }}
   annotations:
     checksum/config: {{ print (include "cqrsflow.config" .) (toYaml .root.Values.oidc.providers) | sha256sum }}
+    {{- if and (has "identity" .role.needs) .root.Values.identity.mailTemplates.files }}
+    checksum/mail-templates: {{ toYaml .root.Values.identity.mailTemplates.files | sha256sum }}
+    {{- end }}
     {{- with .role.podAnnotations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

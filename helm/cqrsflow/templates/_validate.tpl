@@ -118,6 +118,9 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- if eq (int $values.defaults.replicas) 0 -}}
 {{- fail (printf "defaults.replicas is 0, so nothing would run: set at least 1. To stop one role, set roles.NAME.replicas=0; to stop all for a while, run kubectl scale --replicas=0 deployment,statefulset -l app.kubernetes.io/instance=%s" .root.Release.Name) -}}
 {{- end -}}
+{{- if and $values.identity.mailTemplates.files $values.identity.mailTemplates.existingConfigMap -}}
+{{- fail "identity.mailTemplates has both files and existingConfigMap: set only one of them" -}}
+{{- end -}}
 {{- with $values.identity.smtp.addr -}}
 {{- if not (and (regexMatch `^[^:/@\s]+:[0-9]{1,5}$` .) (include "cqrsflow.port" .)) -}}
 {{- fail (printf "identity.smtp.addr is %s: write host:port, such as mail:587" .) -}}

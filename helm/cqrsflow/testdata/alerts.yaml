@@ -247,3 +247,15 @@ tests:
       - expr: 'count by (key, stream) (ALERTS{alertname="CqrsflowKeyFailing",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{key="old",stream="order/1"}', value: 1}]
+  - name: a failed mail has an alert, and rejected recipients only if no mail is sent
+    interval: 1m
+    input_series:
+      - {series: 'cqrsflow_mails_total{namespace="failed",result="failed"}', values: '0x5 1x10'}
+      - {series: 'cqrsflow_mails_total{namespace="relay",result="rejected"}', values: '0+1x15'}
+      - {series: 'cqrsflow_mails_total{namespace="relay",result="sent"}', values: '0x15'}
+      - {series: 'cqrsflow_mails_total{namespace="typos",result="rejected"}', values: '0+1x15'}
+      - {series: 'cqrsflow_mails_total{namespace="typos",result="sent"}', values: '0+1x15'}
+    promql_expr_test:
+      - expr: 'count by (namespace) (ALERTS{alertname="CqrsflowMailsFail",alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{namespace="failed"}', value: 1}, {labels: '{namespace="relay"}', value: 1}]

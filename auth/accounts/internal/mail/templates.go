@@ -26,8 +26,8 @@ const builtInLanguage = "en"
 type TemplatesConfig struct {
 	// Product is the name of the service. Required.
 	Product string
-	// Files has the application's templates, which are named <kind>.<language>.txt. Each is a text/template whose result
-	// is the subject, an empty line and the text. Nil means that there are only the built-in templates.
+	// Files has the application's templates, which are named <kind>.<language>.txt. Each is a text/template whose
+	// result is the subject, an empty line and the text. Nil means that there are only the built-in templates.
 	Files fs.FS
 	// DefaultLanguage applies to recipients whose language is unknown or has no template. The default is "en".
 	DefaultLanguage string

@@ -61,7 +61,8 @@ func TestImportRejectsMalformedAndExpensiveHashes(t *testing.T) {
 	withParams := func(params string) string { return strings.Replace(argon2Hash, "m=1024,t=2,p=2", params, 1) }
 	for _, hash := range []string{
 		"", "a plain password", "$1$salt$qJH7.N4xYta3aEG/dfqo/0", "argon2" + argon2Hash, importedPrefix + bcryptHash,
-		bcryptHash[:59], bcryptHash + "\n", "$2x" + bcryptHash[3:], "$2b$03" + bcryptHash[6:], "$2b$15" + bcryptHash[6:],
+		bcryptHash[:59], bcryptHash + "\n", "$2x" + bcryptHash[3:], "$2b$03" + bcryptHash[6:],
+		"$2b$15" + bcryptHash[6:],
 		strings.Replace(argon2Hash, "argon2id", "argon2d", 1), strings.Replace(argon2Hash, "v=19", "v=16", 1),
 		withParams("m=131073,t=1,p=1"), withParams("m=131072,t=9,p=1"), withParams("m=2147483648,t=2,p=1"),
 		withParams("m=1024,t=0,p=1"), withParams("m=1024,t=1,p=0"), withParams("m=4096,t=1,p=257"),
