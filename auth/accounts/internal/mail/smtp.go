@@ -208,6 +208,10 @@ func (s *SMTP) withSession(ctx context.Context, use func(*gomail.Client, *smtp.C
 	}
 
 	session, err := client.DialToSMTPClientWithContext(ctx)
+	if err != nil && ctx.Err() != nil {
+		err = ctx.Err() // The library reports only that the connection was closed.
+	}
+
 	switch {
 	case err != nil && !conn.greeted && s.cfg.Encryption != ImplicitTLS:
 		return fmt.Errorf("%w: %w", errNoGreeting, err)
