@@ -69,7 +69,10 @@ func TestServeIdentitySaysWhatItLacks(t *testing.T) {
 			[]string{"IDENTITY_SMTP_ADDR", "", "IDENTITY_OUTBOX", file},
 			"identity.outbox (--identity-outbox",
 		},
-		"not a URL": {[]string{"IDENTITY_PUBLIC_URL", "shop.example"}, "CQRSFLOW_IDENTITY_PUBLIC_URL"},
+		"no such templates":            {[]string{"IDENTITY_MAIL_TEMPLATES", file}, "identity.mail_templates"},
+		"a language without templates": {[]string{"IDENTITY_MAIL_LANGUAGE", "de"}, "register.de.txt"},
+		"no CA certificate":            {[]string{"IDENTITY_SMTP_CA_FILE", file}, "identity.smtp.ca_file"},
+		"not a URL":                    {[]string{"IDENTITY_PUBLIC_URL", "shop.example"}, "CQRSFLOW_IDENTITY_PUBLIC_URL"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, _, errs := runCLI(t, "", given(c.change...), "serve", "--policy-mode", "off", "--roles", "identity",
@@ -79,5 +82,14 @@ func TestServeIdentitySaysWhatItLacks(t *testing.T) {
 				t.Errorf("%d, want %q: %s", code, c.want, errs)
 			}
 		})
+	}
+}
+
+func TestDoctorTriesTheSMTPServer(t *testing.T) {
+	t.Parallel()
+	env := []string{"CQRSFLOW_IDENTITY_MAIL_FROM=shop@shop.example", "CQRSFLOW_IDENTITY_SMTP_ADDR=127.0.0.1:1"}
+	_, out, _ := runCLI(t, "", env, "doctor", "--roles", "identity")
+	if !strings.Contains(out, "mails of the accounts: NOT ok") || !strings.Contains(out, "SMTP server 127.0.0.1:1") {
+		t.Errorf("doctor does not report the unavailable server:\n%s", out)
 	}
 }

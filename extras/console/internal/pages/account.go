@@ -17,6 +17,7 @@ type profile struct {
 	ID, Email, Name string
 	Roles           []string
 	Tenant          string
+	Language        string
 	MFA             struct { // multi-factor authentication
 		Required, TOTP    bool
 		RecoveryCodesLeft int
@@ -88,6 +89,10 @@ func (c *call) changeAccount() error {
 	case "address":
 		_, err = c.requestAsUser(http.MethodPost, "/v1/me/email", map[string]string{
 			"email": strings.TrimSpace(form.Get("email")),
+		}, nil)
+	case "language":
+		_, err = c.requestAsUser(http.MethodPost, "/v1/me/language", map[string]string{
+			"language": strings.TrimSpace(form.Get("language")),
 		}, nil)
 	case "delete":
 		if form.Get("sure") == "" {

@@ -800,9 +800,11 @@ func TestTheOwnAccount(t *testing.T) {
 	b.login()
 	b.api.responses["/v1/auth/sessions"] = `{"items":[]}`
 	b.api.responses["/v1/me/name"], b.api.responses["/v1/me/email"] = "{}", "{}"
+	b.api.responses["/v1/me/language"] = "{}"
 	page := b.get("/console/account").body
 	for _, c := range []struct{ action, api, body, done string }{
 		{"name", "/v1/me/name", `{"name":"Ada King"}`, "Your name has been changed."},
+		{"language", "/v1/me/language", `{"language":"de"}`, "The language of your emails has been changed."},
 		{"address", "/v1/me/email", `{"email":"ada@example.net"}`, "An email with a link is on its way"},
 	} {
 		if !strings.Contains(page, `action="/console/account/`+c.action+`"`) {
@@ -810,7 +812,8 @@ func TestTheOwnAccount(t *testing.T) {
 		}
 
 		b.api.paths()
-		p := b.post("/console/account/"+c.action, url.Values{"name": {"Ada King"}, "email": {" ada@example.net"}})
+		form := url.Values{"name": {"Ada King"}, "email": {" ada@example.net"}, "language": {"de"}}
+		p := b.post("/console/account/"+c.action, form)
 		if requests := b.api.paths(); len(requests) != 1 || requests[0].path != c.api || requests[0].body != c.body {
 			t.Errorf("%s: the API received %v", c.action, requests)
 		}

@@ -231,6 +231,7 @@ var doneMessages = map[string]string{
 	"confirm":  "Your account is ready.",
 	"email":    "Your new email address is confirmed.",
 	"name":     "Your name has been changed.",
+	"language": "The language of your emails has been changed.",
 	"address": "An email with a link is on its way to the new address. Your address changes once you have followed " +
 		"the link.",
 	"reset":   "Your password has been changed, and all your sessions have ended.",
