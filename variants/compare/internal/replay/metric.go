@@ -53,6 +53,7 @@ type sums [4]float64
 func updateSums(all *stats.Sums, before, after *sums) {
 	product := 0
 	for i := range after {
+		all.Negative = all.Negative || after[i] < 0
 		all.Sum[i] += after[i] - before[i]
 		for j := i; j < len(after); j++ {
 			all.Products[product] += after[i]*after[j] - before[i]*before[j]
@@ -63,6 +64,7 @@ func updateSums(all *stats.Sums, before, after *sums) {
 
 // mergeSums adds the sums of another partition. It does not count the streams.
 func mergeSums(into *stats.Sums, other *stats.Sums) {
+	into.Negative = into.Negative || other.Negative
 	for i := range other.Sum {
 		into.Sum[i] += other.Sum[i]
 	}

@@ -1,6 +1,5 @@
 // Package stats compares two variants that decided the same commands: by the totals of their decisions (Pairs), and by
 // their durations (CompareSpeed). Its functions are pure, and their random numbers come from a seed.
-// docs/reference/compare.md contains the formulas and their sources.
 package stats
 
 import (
@@ -18,8 +17,8 @@ var (
 	ErrTooFew = fmt.Errorf("%w: too few for an interval", event.ErrInvalid)
 	// ErrNoUnits means that the totals cannot be divided, because there are no units.
 	ErrNoUnits = fmt.Errorf("%w: no units", event.ErrInvalid)
-	// ErrBaseline means that the control's total is zero or negative, so there is no difference relative to it.
-	ErrBaseline = fmt.Errorf("%w: the control is not above zero", event.ErrInvalid)
+	// ErrBaseline means that the control's total may be zero or negative, so a difference relative to it has no bounds.
+	ErrBaseline = fmt.Errorf("%w: the control is not significantly above zero", event.ErrInvalid)
 )
 
 func invalid(format string, args ...any) error {

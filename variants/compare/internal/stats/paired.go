@@ -37,6 +37,8 @@ type Sums struct {
 	N        int64
 	Sum      [columns]float64
 	Products [products]float64
+	// Negative reports that the metric has had a negative value, as a profit can.
+	Negative bool
 }
 
 // Pairs summarises any number of clusters. The zero value has none.
@@ -46,6 +48,7 @@ type Pairs struct {
 	// products contains the sums of the products of deviations from the means, in the order of Sums. Unlike plain sums,
 	// they lose no precision if the means are much larger than the deviations.
 	products [products]float64
+	negative bool // see Sums.Negative
 }
 
 // Pairs converts the sums into the equivalent Pairs.
@@ -54,7 +57,7 @@ func (s Sums) Pairs() Pairs {
 		return Pairs{}
 	}
 
-	p := Pairs{n: s.N}
+	p := Pairs{n: s.N, negative: s.Negative}
 	n := float64(s.N)
 	k := 0
 	for i := range s.Sum {
@@ -68,9 +71,10 @@ func (s Sums) Pairs() Pairs {
 	return p
 }
 
-// Add adds a cluster (Welford's method).
+// Add adds a cluster (Welford, Technometrics 4(3), 1962).
 func (p *Pairs) Add(pair Pair) {
 	p.n++
+	p.negative = p.negative || pair.Control < 0 || pair.Candidate < 0
 	x := [columns]float64{pair.Control, pair.ControlUnits, pair.Candidate, pair.CandidateUnits}
 	var deviations [columns]float64 // the deviations from the previous means
 	for i := range x {
@@ -109,7 +113,8 @@ func (p *Pairs) isFinite() bool {
 }
 
 // ratio is a total divided by its units. The delta method approximates its changes by a linear function of both, whose
-// weights are the derivatives 1/x̄ and −ȳ/x̄². Here ȳ is the mean total, and x̄ is the mean number of units.
+// weights are the derivatives 1/x̄ and −ȳ/x̄². Here ȳ is the mean total, and x̄ is the mean number of units (Deng,
+// Knoblich and Lu, KDD 2018, arXiv 1803.06336).
 type ratio struct {
 	value   float64
 	total   int // the column of the total. The units are in the next column
@@ -132,68 +137,124 @@ func (p *Pairs) ratioCovariance(a, b ratio) (covariance float64) {
 	return covariance
 }
 
-// Absolute returns the difference candidate − control of the ratios total / units, with its 95 % interval. The width
-// depends on how much the difference varies between clusters, not on the number of units (Student's t with clusters−1
-// degrees of freedom; the delta method for the ratios). If the variants do the same in all clusters, the interval has
-// no width. Errors wrap event.ErrInvalid, and include ErrTooFew and ErrNoUnits.
-func (p Pairs) Absolute() (Interval, error) { return p.compare(absoluteDifference) }
+// estimates are the ratios of both variants, with the variances and the covariance of these two estimates.
+type estimates struct {
+	control, candidate                             float64
+	controlVariance, candidateVariance, covariance float64
+	// critical is the number of standard errors on each side of a 95 % interval.
+	critical float64
+}
 
-// Relative returns the difference relative to the control, so 0.05 is 5 % more. If the control is not above zero, the
-// error is ErrBaseline. Everything else is as in Absolute.
-func (p Pairs) Relative() (Interval, error) { return p.compare(relativeDifference) }
-
-// Values for the parameter relative of compare.
-const (
-	relativeDifference = true
-	absoluteDifference = false
-)
-
-// compare implements Absolute and Relative.
-func (p *Pairs) compare(relative bool) (Interval, error) {
+func (p *Pairs) estimates() (estimates, error) {
 	switch {
 	case !p.isFinite():
-		return Interval{}, invalid("pairs: not all numbers; look for clusters with NaN or infinity")
+		return estimates{}, invalid("pairs: not all numbers; look for clusters with NaN or infinity")
 	case p.n < 2:
-		return Interval{}, fmt.Errorf("%w: %d clusters", ErrTooFew, p.n)
+		return estimates{}, fmt.Errorf("%w: %d clusters", ErrTooFew, p.n)
 	case p.mean[controlUnits] <= 0 || p.mean[candidateUnits] <= 0:
-		return Interval{}, ErrNoUnits
+		return estimates{}, ErrNoUnits
 	}
 
 	controlRatio := p.ratio(control)
 	candidateRatio := p.ratio(candidate)
-	difference := candidateRatio.value - controlRatio.value
+	n := float64(p.n)
+	return estimates{
+		control:           controlRatio.value,
+		candidate:         candidateRatio.value,
+		controlVariance:   p.ratioCovariance(controlRatio, controlRatio) / n,
+		candidateVariance: p.ratioCovariance(candidateRatio, candidateRatio) / n,
+		covariance:        p.ratioCovariance(controlRatio, candidateRatio) / n,
+		critical:          studentCriticalValue(n-1, alpha),
+	}, nil
+}
 
-	// The slopes are the derivatives of the difference with respect to each ratio.
-	controlSlope := -1.0
-	candidateSlope := 1.0
-	if relative {
-		if controlRatio.value <= 0 {
-			return Interval{}, fmt.Errorf("%w: %v", ErrBaseline, controlRatio.value)
-		}
-
-		difference = difference / controlRatio.value
-		controlSlope = -candidateRatio.value / (controlRatio.value * controlRatio.value)
-		candidateSlope = 1 / controlRatio.value
+// varianceOfDifference returns the variance of candidate − factor × control, or 0 if it is only a rounding error.
+func (e estimates) varianceOfDifference(factor float64) float64 {
+	controlTerm := factor * factor * e.controlVariance
+	variance := e.candidateVariance - 2*factor*e.covariance + controlTerm
+	if variance <= max(0, roundingError*controlTerm) {
+		return 0
 	}
 
-	controlTerm := controlSlope * controlSlope * p.ratioCovariance(controlRatio, controlRatio)
-	variance := controlTerm +
-		candidateSlope*candidateSlope*p.ratioCovariance(candidateRatio, candidateRatio) +
-		2*controlSlope*candidateSlope*p.ratioCovariance(controlRatio, candidateRatio)
-	if variance > roundingError*controlTerm && variance > 0 { // otherwise only a rounding error is left
-		width := studentCriticalValue(float64(p.n-1), alpha) * math.Sqrt(variance/float64(p.n))
-		return Interval{Value: difference, Low: difference - width, High: difference + width}, nil
+	return variance
+}
+
+// withoutWidth returns the interval of a difference that is the same in all clusters.
+func (e estimates) withoutWidth(difference float64) Interval {
+	if math.Abs(difference) <= roundingError*max(1, math.Abs(e.control)) {
+		return Interval{}
 	}
 
-	if math.Abs(difference) <= roundingError*max(1, math.Abs(controlRatio.value)) {
-		difference = 0
+	return Interval{Value: difference, Low: difference, High: difference}
+}
+
+// Absolute returns the difference candidate − control of the ratios total / units, with its 95 % interval. It is the
+// interval of the paired t-test (Student, Biometrika 6(1), 1908), so its width depends on how much the difference
+// varies between clusters, not on the number of units. If the variants do the same in all clusters, the interval has
+// no width. Errors wrap event.ErrInvalid, and include ErrTooFew and ErrNoUnits.
+func (p Pairs) Absolute() (Interval, error) {
+	e, err := p.estimates()
+	if err != nil {
+		return Interval{}, err
 	}
 
-	return Interval{Value: difference, Low: difference, High: difference}, nil
+	difference := e.candidate - e.control
+	variance := e.varianceOfDifference(1)
+	if variance == 0 {
+		return e.withoutWidth(difference), nil
+	}
+
+	width := e.critical * math.Sqrt(variance)
+	return Interval{Value: difference, Low: difference - width, High: difference + width}, nil
+}
+
+// Relative returns the difference relative to the control, so 0.05 is 5 % more, with its 95 % interval. The interval
+// contains each factor for which the paired t-test does not reject candidate − factor × control = 0 (Fieller, Journal
+// of the Royal Statistical Society B 16(2), 1954). It therefore includes the error of the control, and is not
+// symmetric. It reaches below −100 % only if the metric has had a negative value.
+//
+// If the control is not significantly above zero, the interval has no bounds, and the error is ErrBaseline. If the
+// candidate is zero in all clusters, the error is ErrTooFew, because an interval of exactly −100 % would be wrong for a
+// candidate whose values are merely rare. The other errors are those of Absolute.
+func (p Pairs) Relative() (Interval, error) {
+	e, err := p.estimates()
+	if err != nil {
+		return Interval{}, err
+	}
+	if e.control <= 0 {
+		return Interval{}, fmt.Errorf("%w: %v", ErrBaseline, e.control)
+	}
+	if e.candidate == 0 && e.candidateVariance == 0 {
+		return Interval{}, fmt.Errorf("%w: the candidate is zero in all clusters", ErrTooFew)
+	}
+
+	factor := e.candidate / e.control
+	difference := factor - 1
+	variance := e.varianceOfDifference(factor)
+	if variance == 0 {
+		return e.withoutWidth(difference), nil
+	}
+
+	// The test does not reject factor + x if a·x² + 2b·x + c ≤ 0.
+	criticalSquared := e.critical * e.critical
+	a := e.control*e.control - criticalSquared*e.controlVariance
+	b := criticalSquared * (e.covariance - factor*e.controlVariance)
+	c := -criticalSquared * variance
+	if a <= 0 {
+		return Interval{}, fmt.Errorf("%w: %v", ErrBaseline, e.control)
+	}
+
+	root := math.Sqrt(b*b - a*c)
+	out := Interval{Value: difference, Low: difference + (-b-root)/a, High: difference + (-b+root)/a}
+	if !p.negative {
+		out.Low = max(out.Low, -1)
+	}
+
+	return out, nil
 }
 
 // studentCriticalValue returns the two-sided critical value of Student's t distribution: the absolute value of t
-// exceeds it with probability alpha.
+// exceeds it with probability alpha (Abramowitz and Stegun, Handbook of Mathematical Functions, 26.7.1).
 func studentCriticalValue(freedom, alpha float64) float64 {
 	y := mathext.InvRegIncBeta(freedom/2, 0.5, alpha)
 	return math.Sqrt(freedom * (1 - y) / y)

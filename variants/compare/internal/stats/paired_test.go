@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -20,7 +21,7 @@ func pairs(ps ...Pair) (out Pairs) {
 
 // With one unit per cluster, the interval is that of the paired t-test. The differences are 1, 2, 3 and 2.
 func TestSingleUnitClustersMatchPairedTTest(t *testing.T) {
-	p := pairs(Pair{4, 5, 1, 1}, Pair{6, 8, 1, 1}, Pair{1, 4, 1, 1}, Pair{9, 11, 1, 1})
+	p := pairs(Pair{4, 5, 1, 1}, Pair{6, 8, 1, 1}, Pair{3, 6, 1, 1}, Pair{7, 9, 1, 1})
 	c, err := p.Absolute()
 	require.NoError(t, err)
 	const quantile = 3.182446305284263 // the 97.5% quantile of Student's t with 3 degrees of freedom
@@ -88,9 +89,100 @@ func TestClusteredIntervalsContainTrueValue(t *testing.T) {
 	require.Less(t, float64(naive)/runs, 0.6)
 }
 
+// At both bounds of the relative interval, the paired t-test of candidate − factor × control is just significant.
+func TestRelativeIntervalIsFiellers(t *testing.T) {
+	all := []Pair{{4, 15, 1, 1}, {6, 28, 1, 1}, {3, 16, 1, 1}, {7, 19, 1, 1}, {5, 22, 1, 1}}
+	relative, err := pairs(all...).Relative()
+	require.NoError(t, err)
+	require.InDelta(t, 3, relative.Value, 1e-12)
+
+	testAt := func(difference float64) Interval {
+		var scaled Pairs
+		for _, p := range all {
+			p.Control *= 1 + difference
+			scaled.Add(p)
+		}
+
+		absolute, err := scaled.Absolute()
+		require.NoError(t, err)
+		return absolute
+	}
+	require.InDelta(t, 0, testAt(relative.Low).Low, 1e-9)
+	require.InDelta(t, 0, testAt(relative.High).High, 1e-9)
+}
+
+// Relative intervals contain the true effect even if it is large, or if the control is known only roughly. With few
+// buyers, a symmetric interval from the delta method contains an effect of +50 % in less than 80 % of all replays.
+func TestRelativeIntervalsContainLargeEffects(t *testing.T) {
+	const runs, streams = 4000, 500
+	// buyers returns the totals of a stream that buys with the given probability under the control. The same random
+	// number decides for both variants, because they see the same commands.
+	buyers := func(r *rand.Rand, probability, factor, amount float64) Pair {
+		p := Pair{ControlUnits: 1, CandidateUnits: 1}
+		inclination := r.Float64()
+		if inclination < probability {
+			p.Control = amount
+		}
+		if inclination < probability*factor {
+			p.Candidate = amount
+		}
+
+		return p
+	}
+	for name, tc := range map[string]struct {
+		stream      func(r *rand.Rand, factor float64) Pair
+		minCoverage float64
+		// minIntervals is less than runs if some replays have too few buyers for an interval.
+		minIntervals int
+	}{
+		"a rate of 10 %": {func(r *rand.Rand, factor float64) Pair { return buyers(r, 0.1, factor, 1) }, 0.93, runs},
+		"lognormal means": {func(r *rand.Rand, factor float64) Pair {
+			return Pair{math.Exp(r.NormFloat64()), factor * math.Exp(r.NormFloat64()), 1, 1}
+		}, 0.93, runs},
+		"ten buyers with lognormal amounts": {func(r *rand.Rand, factor float64) Pair {
+			return buyers(r, 0.02, factor, math.Exp(r.NormFloat64()))
+		}, 0.92, runs / 2},
+	} {
+		for _, effect := range []float64{-0.8, 0.5, 3} {
+			r := rand.New(rand.NewPCG(5, 0))
+			intervals, covered := 0, 0
+			for range runs {
+				var p Pairs
+				for range streams {
+					p.Add(tc.stream(r, 1+effect))
+				}
+
+				relative, err := p.Relative()
+				if err != nil {
+					continue
+				}
+
+				require.GreaterOrEqual(t, relative.Low, -1.0)
+				intervals++
+				if relative.Low <= effect && effect <= relative.High {
+					covered++
+				}
+			}
+
+			require.GreaterOrEqual(t, intervals, tc.minIntervals, "%s, effect %v", name, effect)
+			coverage := float64(covered) / float64(intervals)
+			t.Logf("%s, effect %+.0f %%: coverage %.3f of %d intervals", name, 100*effect, coverage, intervals)
+			assert.GreaterOrEqual(t, coverage, tc.minCoverage, "%s, effect %v", name, effect)
+		}
+	}
+}
+
+// A metric that can be negative, such as a profit, can decrease by more than 100 %.
+func TestRelativeIntervalOfALoss(t *testing.T) {
+	relative, err := pairs(Pair{10, -9, 1, 1}, Pair{11, -12, 1, 1}, Pair{9, -9, 1, 1}).Relative()
+	require.NoError(t, err)
+	require.InDelta(t, -2, relative.Value, 1e-12)
+	require.Less(t, relative.Low, relative.Value)
+}
+
 // Plain sums give the same intervals as adding one cluster after the other.
 func TestSums(t *testing.T) {
-	all := []Pair{{1, 2, 3, 3}, {4, 4, 2, 2}, {7, 9, 1, 1}}
+	all := []Pair{{20, 22, 3, 3}, {14, 14, 2, 2}, {8, 9, 1, 1}}
 	s := Sums{N: 3}
 	for _, p := range all {
 		x := [columns]float64{p.Control, p.ControlUnits, p.Candidate, p.CandidateUnits}
@@ -121,6 +213,8 @@ func TestPairsAreChecked(t *testing.T) {
 		{pairs(Pair{1, 1, 1, 1}), ErrTooFew},
 		{pairs(Pair{}, Pair{}), ErrNoUnits},
 		{pairs(Pair{0, 1, 1, 1}, Pair{0, 2, 1, 1}), ErrBaseline},
+		{pairs(Pair{0, 1, 1, 1}, Pair{0, 2, 1, 1}, Pair{5, 2, 1, 1}), ErrBaseline},
+		{pairs(Pair{5, 0, 1, 1}, Pair{5.1, 0, 1, 1}), ErrTooFew},
 		{pairs(Pair{math.NaN(), 1, 1, 1}, Pair{0, 2, 1, 1}), event.ErrInvalid},
 	} {
 		_, err := tc.p.Relative()

@@ -45,9 +45,10 @@ const (
 // CompareSpeed compares durations that were measured in pairs. It needs at least 6 pairs. Errors wrap
 // event.ErrInvalid.
 //
-// The interval of Ratio is exact for any distribution of the durations (it uses order statistics, like the sign
-// test). The intervals of P50 and P99 are approximate: they are a bootstrap of whole pairs. For P99, measure a
-// thousand pairs or more. The same durations and seed give the same result.
+// The interval of Ratio is exact for any distribution of the durations, because it uses order statistics, like the sign
+// test (Thompson, Annals of Mathematical Statistics 7(3), 1936). The intervals of P50 and P99 are approximate: they are
+// a percentile bootstrap of whole pairs (Efron and Tibshirani, An Introduction to the Bootstrap, 1993, chapter 13). For
+// P99, measure a thousand pairs or more. The same durations and seed give the same result.
 func CompareSpeed(pairs []Durations, seed uint64) (Speed, error) {
 	ratios := make([]float64, len(pairs))
 	control := make([]float64, len(pairs))
@@ -121,7 +122,8 @@ func medianRank(n int, alpha float64) int {
 
 // bootstrap sets the intervals of the P50 and P99 ratios, by drawing whole pairs with replacement. If there are more
 // than maxResampledPairs pairs, it uses a random sample of that size. Fewer pairs give a wider interval, by the square
-// root of the ratio of the two sizes. The result is therefore narrowed by the same factor.
+// root of the ratio of the two sizes. The result is therefore narrowed by the same factor (Politis and Romano, Annals
+// of Statistics 22(4), 1994).
 func bootstrap(speed *Speed, pairs []Durations, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	narrowing := 1.0
@@ -154,8 +156,9 @@ func bootstrap(speed *Speed, pairs []Durations, seed uint64) {
 	setBounds := func(i *Interval, ratios []float64) {
 		slices.Sort(ratios)
 		middle := quantile(ratios, 0.5)
-		i.Low = i.Value + (quantile(ratios, alpha/2)-middle)*narrowing
-		i.High = i.Value + (quantile(ratios, 1-alpha/2)-middle)*narrowing
+		// The bounds are moved and narrowed on the logarithmic scale, so that they stay above zero.
+		i.Low = i.Value * math.Pow(quantile(ratios, alpha/2)/middle, narrowing)
+		i.High = i.Value * math.Pow(quantile(ratios, 1-alpha/2)/middle, narrowing)
 	}
 	setBounds(&speed.P50, p50[:])
 	setBounds(&speed.P99, p99[:])
@@ -212,7 +215,7 @@ func (r ranking) quantiles(draws []int32) Quantiles {
 }
 
 // quantile returns a quantile of the values, which must be in ascending order and must not be empty. It interpolates
-// linearly (Hyndman and Fan's type 7, like numpy).
+// linearly (type 7 of Hyndman and Fan, The American Statistician 50(4), 1996, like numpy).
 func quantile(sorted []float64, q float64) float64 {
 	at := q * float64(len(sorted)-1)
 	i := int(at)
