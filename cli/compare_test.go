@@ -67,10 +67,15 @@ func TestCompare(t *testing.T) {
 		"too slow":           {[]string{"--max-slowdown", "0.01"}, 1, "times as long as v1"},
 		"too slow, in words": {[]string{"--max-slowdown=-99%"}, 1, "times as long as v1"},
 		"the other way":      {[]string{"--control", "v2", "--candidate", "v1"}, 0, "v2 did not serve live"},
-		"the same":           {[]string{"--candidate", "v1", "--max-diff", "0"}, 0, "Passed."},
-		"diverge":            {[]string{"--diverge", "--streams", "50"}, 0, "100 commands of 50 streams"},
-		"one metric":         {[]string{"--metric", "orders"}, 0, "Orders placed"},
-		"a page":             {[]string{"--html", page}, 0, "Revenue (paid)"},
+		"ignored fields": {
+			[]string{"--ignore", "shipping", "--ignore", "OrderPaid.total.amount", "--max-diff", "0"},
+			0,
+			"Ignored: order.v1.OrderPaid.shipping, order.v1.OrderPaid.total.amount. ",
+		},
+		"the same":   {[]string{"--candidate", "v1", "--max-diff", "0"}, 0, "Passed."},
+		"diverge":    {[]string{"--diverge", "--streams", "50"}, 0, "100 commands of 50 streams"},
+		"one metric": {[]string{"--metric", "orders"}, 0, "Orders placed"},
+		"a page":     {[]string{"--html", page}, 0, "Revenue (paid)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out, errs := runCLI(t, "", kafka, append([]string{"compare", "order"}, c.args...)...)
@@ -138,6 +143,11 @@ func TestCompareUsage(t *testing.T) {
 			[]string{"order", "--metric", "profit"},
 			2,
 			`order has no metric "profit"; it has revenue, orders, rejection_rate`,
+		},
+		"no field": {
+			[]string{"order", "--ignore", "OrderPaid.fee"},
+			2,
+			`cannot ignore "OrderPaid.fee", because no event of order has that field; choose from OrderPaid.customer, `,
 		},
 		"no share": {
 			[]string{"order", "--max-diff", "2"},

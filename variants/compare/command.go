@@ -27,6 +27,7 @@ type compareCmd struct {
 	To          time.Time           `help:"Compare only commands that were decided before this time (RFC 3339)."`
 	Streams     int                 `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
 	Diverge     bool                `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
+	Ignore      []string            `placeholder:"FIELD" help:"Fields of events whose differences do not count, such as OrderPaid.shipping, or lines.name for all event types that have it."`
 	Metric      []string            `help:"Metrics to compare. The default is all metrics of the aggregate type."`
 	HTML        string              `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
 	MaxDiff     string              `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
@@ -113,6 +114,7 @@ func (c *compareCmd) config(e *subcommand.Env) (cfg replay.Config, thresholds re
 		To:        c.To,
 		Streams:   c.Streams,
 		Diverge:   c.Diverge,
+		Ignore:    c.Ignore,
 		Budget:    c.Budget,
 		Examples:  c.Examples,
 	}

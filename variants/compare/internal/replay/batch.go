@@ -102,6 +102,9 @@ func groupOf(kind string, t *task, controlResult, candidateResult *result) group
 
 // checkDeterminism compares the control's decision with the live decision, if the same variant made both. With Diverge,
 // a stream is checked only until the control's state first differs from the live state.
+//
+// The decisions may differ in ignored fields, because events that were recorded before a field was added lack it. The
+// evaluator has repeated such a decision and compared all fields, so a handler that is not pure is still found.
 func (r *replay) checkDeterminism(decided *task, replayed *result) {
 	served := r.cfg.Served
 	if assignment, ok := wire.ParseAssignment(decided.assignment); ok {
@@ -140,6 +143,11 @@ func (r *replay) checkDeterminism(decided *task, replayed *result) {
 
 	r.tally.checked++
 	if same {
+		return
+	}
+
+	if replayed.equalExcept(&live, r.ignored) {
+		r.tally.ignoredMismatches++
 		return
 	}
 
@@ -188,9 +196,13 @@ func (r *replay) compare(t *task, controlResult, candidateResult *result) {
 
 	r.tally.commands++
 	same := controlResult.equal(candidateResult)
-	if same {
+	switch {
+	case same:
 		r.tally.agree++
-	} else {
+	case controlResult.equalExcept(candidateResult, r.ignored):
+		r.tally.agree++
+		r.tally.ignoredDifferences++
+	default:
 		r.tally.differ++
 		key := groupOf(kindOf(controlResult, candidateResult), t, controlResult, candidateResult)
 		r.tally.differences.add(key, r.cfg.Examples, newExample)
@@ -241,7 +253,8 @@ func (r *replay) addToMetrics(decided *task, controlResult, candidateResult *res
 }
 
 // advanceStates sets the states of each variant to the states after its decision. The variants share the state of a
-// stream until a decision that differs between them changes that stream.
+// stream until a decision that differs between them changes that stream. That includes a difference in an
+// ignored field, because later decisions may depend on the field.
 func (r *replay) advanceStates(t *task, decisionsEqual bool, controlResult, candidateResult *result) {
 	for stream := range t.entries {
 		_, changedByControl := controlResult.after[stream.stream]

@@ -54,6 +54,10 @@ type Config struct {
 	// Diverge makes each variant continue from the state that results from its own decisions. By default, every command
 	// is decided on the state that the stream had when the command was originally decided.
 	Diverge bool
+	// Ignore names the fields of events whose differences do not count. A name is a path of protobuf or JSON names,
+	// such as "lines.unit_price". It applies to all event types of Log that have the path, unless it begins with the
+	// short or full name of an event type, as in "OrderPaid.shipping". States and metrics use the complete events.
+	Ignore []string
 	// Metrics are the metrics to compare.
 	Metrics []Metric
 	// Budget is the time that one decision may take before its variant is excluded (default 1 s, at least 1 ms).

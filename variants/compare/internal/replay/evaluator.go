@@ -51,13 +51,20 @@ type result struct {
 
 // equal reports whether both results have the same rejection code or the same events. Messages may differ, because they
 // are intended for people.
-func (r *result) equal(other *result) bool {
+func (r *result) equal(other *result) bool { return r.equalExcept(other, nil) }
+
+// equalExcept is like equal, but the events may differ in the ignored fields.
+func (r *result) equalExcept(other *result, ignored ignoredFields) bool {
 	if r.rejected || other.rejected {
 		return r.rejected == other.rejected && r.code == other.code
 	}
 
 	return slices.EqualFunc(r.events, other.events, func(a, b encodedEvent) bool {
-		return a.stream == b.stream && a.typ == b.typ && a.contentType == b.contentType && bytes.Equal(a.data, b.data)
+		if a.stream != b.stream || a.typ != b.typ || a.contentType != b.contentType {
+			return false
+		}
+
+		return bytes.Equal(a.data, b.data) || ignored.differOnlyInThese(a.typ, a.data, b.data)
 	})
 }
 

@@ -102,12 +102,13 @@ func (e *Effect) formatInterval() string {
 	return e.formatChange(e.Difference.Low) + " to " + e.formatChange(e.Difference.High)
 }
 
+// formatRelative formats the difference relative to the control, which is known even if it has no interval.
 func (e *Effect) formatRelative() string {
-	if e.Relative == nil {
+	if e.Control <= 0 {
 		return "–"
 	}
 
-	return formatSignedPercent(e.Relative.Value)
+	return formatSignedPercent(e.Difference.Value / e.Control)
 }
 
 func formatRatio(v float64) string { return fmt.Sprintf("%.2f×", v) }
@@ -206,10 +207,20 @@ func (r *Report) determinismSummary() string {
 	case determinism.Checked == 0:
 		return fmt.Sprintf(
 			"%s did not serve live, so its determinism could only be checked by repeating some decisions.", r.Control)
+	case r.Ignored != nil && r.Ignored.Live > 0:
+		return fmt.Sprintf("%s is deterministic: all %s decisions that it made live came out the same in the replay, "+
+			"except that %s differ in ignored fields.",
+			r.Control, formatCount(determinism.Checked), formatCount(r.Ignored.Live))
 	}
 
 	return fmt.Sprintf("%s is deterministic: all %s decisions that it made live came out the same in the replay.",
 		r.Control, formatCount(r.Determinism.Checked))
+}
+
+// summary returns which fields were ignored, and how many differences that has left out.
+func (i *Ignored) summary() string {
+	return fmt.Sprintf("Ignored: %s. %s commands differ only in ignored fields, and count as decided the same.",
+		strings.Join(i.Fields, ", "), formatCount(i.Commands))
 }
 
 // warnings returns the other findings that must be shown before the numbers.

@@ -21,6 +21,7 @@ var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"short":   trimPackages,
 	"clock":   formatTime,
 	"reason":  explainSkip,
+	"ignored": (*Ignored).summary,
 	"ns":      formatNanoseconds,
 	"times":   formatRatioInterval,
 	"kind":    func(k string) string { return kindLabels[k] },

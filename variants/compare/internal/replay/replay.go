@@ -34,6 +34,7 @@ type replay struct {
 	states     *states
 	evaluators [2]*evaluator
 	chosen     map[event.StreamKey]bool // nil means all streams
+	ignored    ignoredFields
 	tally      *tally
 	samples    *reservoir
 

@@ -20,6 +20,8 @@ type Report struct {
 	Commands int64 `json:"commands"`
 	Agree    int64 `json:"agree"`
 	Differ   int64 `json:"differ"`
+	// Ignored is nil if no fields were ignored.
+	Ignored *Ignored `json:"ignored,omitempty"`
 	// Deterministic is false if a decision of the control differed from the live decision, or from its own repetition.
 	// In that case, nothing else in the report can be relied on.
 	Deterministic bool         `json:"deterministic"`
@@ -34,6 +36,17 @@ type Report struct {
 	Skipped map[string]int64 `json:"skipped"`
 	// Verdict is nil if there were no thresholds.
 	Verdict *Verdict `json:"verdict,omitempty"`
+}
+
+// Ignored reports the differences that Config.Ignore has left out.
+type Ignored struct {
+	// Fields are the full names of the ignored fields, such as "order.v1.OrderPaid.shipping", sorted.
+	Fields []string `json:"fields"`
+	// Commands is the number of commands whose decisions differ only in these fields. They are part of Report.Agree.
+	Commands int64 `json:"commands"`
+	// Live is the number of the control's decisions that differ from its live decisions only in these fields. They are
+	// part of Determinism.Checked, but not of Determinism.Differ.
+	Live int64 `json:"live"`
 }
 
 // Determinism compares the control's decisions in the replay with the decisions that it made live.
@@ -76,7 +89,8 @@ type Effect struct {
 	Control    float64        `json:"control"`
 	Candidate  float64        `json:"candidate"`
 	Difference stats.Interval `json:"difference"`
-	// Relative is the difference divided by Control. It is nil unless Control is above zero.
+	// Relative is the difference divided by Control, with its 95 % interval. It is nil if Control is not
+	// significantly above zero, or if the candidate's value is zero in all streams.
 	Relative *stats.Interval `json:"relative"`
 	// Note explains why there is no interval. It is empty if there is an interval.
 	Note string `json:"note,omitempty"`
@@ -105,7 +119,7 @@ type Range struct {
 	Folded  int64 `json:"folded"`
 }
 
-func newReport(cfg *Config, totals *tally) *Report {
+func newReport(cfg *Config, ignored ignoredFields, totals *tally) *Report {
 	report := &Report{
 		Aggregate:     cfg.Type.Name,
 		Control:       cfg.Control,
@@ -128,6 +142,14 @@ func newReport(cfg *Config, totals *tally) *Report {
 	}
 	if totals.uncompared > 0 {
 		report.Skipped["version_left_behind"] = totals.uncompared
+	}
+
+	if len(ignored) > 0 {
+		report.Ignored = &Ignored{
+			Fields:   ignored.names(),
+			Commands: totals.ignoredDifferences,
+			Live:     totals.ignoredMismatches,
+		}
 	}
 
 	report.Versions = []Version{

@@ -39,6 +39,11 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 
+	ignored, err := newIgnoredFields(cfg.Log, cfg.Ignore)
+	if err != nil {
+		return nil, err
+	}
+
 	topics, err := openLogs(ctx, &cfg)
 	if err != nil {
 		return nil, err
@@ -88,6 +93,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 				cfg:       &cfg,
 				partition: partition,
 				chosen:    chosen,
+				ignored:   ignored,
 				tally:     tallies[i],
 				samples:   samples,
 				states:    newStates(cfg.Log, len(cfg.Metrics), cfg.StateBytes/int64(cfg.Workers)),
@@ -105,7 +111,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		all.merge(t, cfg.Examples)
 	}
 
-	report := newReport(&cfg, all)
+	report := newReport(&cfg, ignored, all)
 	if !excluded[control].Load() && !excluded[candidate].Load() {
 		report.Speed = measureSpeed(ctx, &cfg, variants, samples.samples)
 	}

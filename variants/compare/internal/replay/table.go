@@ -23,6 +23,10 @@ func (r *Report) Table(w io.Writer) error {
 		fmt.Fprintln(w, s)
 	}
 
+	if r.Ignored != nil {
+		fmt.Fprintln(w, r.Ignored.summary())
+	}
+
 	for _, e := range r.Determinism.Examples {
 		printExample(w, &e, "live", "replay")
 	}

@@ -27,6 +27,9 @@ type tally struct {
 	// number of these decisions that differ from the live decisions.
 	checked, mismatches int64
 	mismatchExamples    []Example
+	// ignoredDifferences is the part of agree, and ignoredMismatches the part of checked, in which the decisions differ
+	// only in ignored fields.
+	ignoredDifferences, ignoredMismatches int64
 	// skipped counts the commands that were not compared, by reason.
 	skipped map[string]int64
 	// expired is the number of commands in the range that no longer exist, although their events do.
@@ -109,6 +112,8 @@ func (t *tally) merge(other *tally, maxExamples int) {
 	t.mismatches += other.mismatches
 	t.mismatchExamples = append(t.mismatchExamples, other.mismatchExamples...)
 	t.mismatchExamples = t.mismatchExamples[:min(len(t.mismatchExamples), maxExamples)]
+	t.ignoredDifferences += other.ignoredDifferences
+	t.ignoredMismatches += other.ignoredMismatches
 	for k, n := range other.skipped {
 		t.skipped[k] += n
 	}
@@ -147,8 +152,8 @@ type sample struct {
 	tx      *transaction
 }
 
-// reservoir selects a fixed number of decisions at random, all with the same probability (Vitter's algorithm R). It is
-// safe for concurrent use.
+// reservoir selects a fixed number of decisions at random, all with the same probability (algorithm R in Vitter, ACM
+// Transactions on Mathematical Software 11(1), 1985). It is safe for concurrent use.
 type reservoir struct {
 	mu      sync.Mutex
 	size    int    // the number of decisions to select

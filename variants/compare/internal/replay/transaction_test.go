@@ -31,11 +31,19 @@ func TestTransactionsAreCompared(t *testing.T) {
 			return decider.Events{&schoolv1.SeatTaken{}}, nil
 		})))
 	courses := aggregates.MustTypeOf(overbooked)
+	invoices := aggregates.MustTypeOf(school.Invoices.With(decider.Variant("renamed",
+		decider.Handle(func(
+			_ decider.CommandInfo, _ *schoolv1.Invoice, cmd *schoolv1.IssueInvoice,
+		) (decider.Events, error) {
+			invoice := proto.CloneOf(cmd.Invoice)
+			invoice.Course = "Course " + invoice.Course
+			return decider.Events{&schoolv1.InvoiceIssued{Invoice: invoice}}, nil
+		}))))
 	logs, err := aggregates.Logs([]*aggregates.Type{
 		courses,
 		aggregates.MustTypeOf(school.Students),
 		aggregates.MustTypeOf(school.Counters),
-		aggregates.MustTypeOf(school.Invoices),
+		invoices,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -79,4 +87,16 @@ func TestTransactionsAreCompared(t *testing.T) {
 	assert.Equal(t, int64(6), r.Commands)
 	require.NotEmpty(t, r.Differences)
 	assert.Equal(t, int64(1), r.Differences[0].Count)
+
+	// Ignored fields apply to the events of each step, and may belong to any member of the boundary.
+	for _, diverge := range []bool{false, true} {
+		r = f.run(invoices, ignoring("invoice.course", "CourseJoined.course"), func(c *replay.Config) {
+			c.Log = logs[0]
+			c.Metrics = nil
+			c.Diverge = diverge
+		})
+		assert.Zero(t, r.Differ)
+		assert.Equal(t, int64(2), r.Ignored.Commands)
+		assert.True(t, r.Deterministic)
+	}
 }
