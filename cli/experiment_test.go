@@ -36,6 +36,10 @@ func TestExperiment(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	d := startDev(t, dir)
 	d.await("Ctrl-C stops")
+	if out := d.client(0, "experiment", "size", "--rate", "19%", "--effect", "5%"); !strings.Contains(out, "27274") {
+		t.Errorf("size: %s", out)
+	}
+
 	d.client(1, "experiment", "start", "shipping")
 	d.client(0, "experiment", "define", "shipping", tutorialPlan)
 	d.client(0, "experiment", "start", "shipping")

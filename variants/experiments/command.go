@@ -17,8 +17,9 @@ import (
 )
 
 // experimentCmd groups the subcommands for experiments on live traffic. Subcommands that change an experiment publish a
-// command to Kafka. The other subcommands query the HTTP API.
+// command to Kafka. Those that show an experiment query the HTTP API.
 type experimentCmd struct {
+	Size       experimentSizeCmd       `cmd:"" help:"Compute how many units an experiment needs to show an effect of a given size."`
 	Define     experimentDefineCmd     `cmd:"" help:"Define an experiment, or replace its plan before the start."`
 	Start      experimentStartCmd      `cmd:"" help:"Start assigning units to variants. After the start, only the coverage of the plan can change."`
 	Widen      experimentWidenCmd      `cmd:"" help:"Increase the share of units that take part. Units keep their variants."`

@@ -1,6 +1,6 @@
 // Package experiments adds A/B tests of decisions on live traffic. An experiment assigns each unit (a customer, a
-// stream or a user) to one of two variants of an aggregate's handlers (decider.Variant), and a sequential statistical
-// test shows which variant has the better value of a metric.
+// stream or a user) to one of two variants of an aggregate's handlers (decider.Variant), and a statistical test
+// shows which variant has the better value of a metric.
 //
 // See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/experiments.md for a guide. To compare variants on
 // recorded history instead, use package compare.
@@ -115,6 +115,9 @@ func serve(_ context.Context, services *program.Services) (program.Served, error
 
 		return plancheck.CheckCommand(command, t.Codec, exposedTypes)
 	}
+	services.GoWhenReady("planned ends of experiments", func(ctx context.Context) {
+		endExperiments(ctx, services, follower)
+	})
 	return program.Served{API: added}, nil
 }
 

@@ -77,7 +77,7 @@ func TestOverHTTP(t *testing.T) {
 		t.Errorf("the position is %q", h.Get("Cqrs-Position"))
 	}
 
-	do(get, "experiments?status=stopped", "", 200, `"items":[]`)
+	do(get, "experiments?status=defined", "", 200, `"items":[]`)
 	do(get, "experiments?status=finished", "", 400)
 	if h := do(get, "experiments/second", "", 200, `"status":"running"`); h.Get("ETag") != `"2"` {
 		t.Error(h)

@@ -39,6 +39,9 @@ type Plan struct {
 	Primary Metric `json:"primary"`
 	// Guardrails are the metrics in which the candidate must not be worse.
 	Guardrails []Metric `json:"guardrails,omitempty"`
+	// EndsAt is the time at which the experiment stops by itself, and gets its verdict from a fixed-horizon test. If it
+	// is nil, the experiment runs until it is stopped, and a sequential test decides.
+	EndsAt *time.Time `json:"endsAt,omitempty"`
 }
 
 // Metric defines a value that is measured for each unit.
@@ -54,6 +57,9 @@ type Metric struct {
 	Event string `json:"event,omitempty"`
 	// Field is the path of a numeric field of the event, such as "total.amount". If it is empty, events are counted.
 	Field string `json:"field,omitempty"`
+	// Cap limits outliers in a "mean" metric: a unit's sum counts as at most Cap, and as at least −Cap. Zero means no
+	// cap.
+	Cap float64 `json:"cap,omitempty"`
 }
 
 // Variant returns the variant of a unit in the experiment with the given ID. It is the same pure function that the

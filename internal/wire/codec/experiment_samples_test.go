@@ -15,15 +15,17 @@ func experimentSamples() []proto.Message {
 		Lower: true,
 		Event: "order.v1.OrderPaid",
 		Field: "total.amount",
+		Cap:   new(200.0),
 	}
 	plan := &experimentv1.Plan{
 		Hypothesis: "a fee makes baskets larger", Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2",
-		Coverage: &coverage, Primary: metric, Guardrails: []*experimentv1.Metric{metric},
+		Coverage: &coverage, Primary: metric, Guardrails: []*experimentv1.Metric{metric}, EndsAt: minutes(9),
 	}
 	return []proto.Message{
 		metric, plan,
 		&experimentv1.DefineExperiment{Plan: plan},
 		&experimentv1.StartExperiment{},
+		&experimentv1.EndExperiment{},
 		&experimentv1.WidenExperiment{Coverage: 9_500},
 		&experimentv1.StopExperiment{Reason: "enough"},
 		&experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints", Value: 1.5},

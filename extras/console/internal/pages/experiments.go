@@ -34,15 +34,19 @@ func (c *call) experiments() error {
 
 // results are an experiment's results, as the API returns them.
 type results struct {
-	Experiment, Status, Verdict, Summary string
-	Plan                                 map[string]any
-	Reasons                              []struct{ Detail string }
+	Experiment, Status, Test, Verdict, Summary string
+	Plan                                       map[string]any
+	Reasons                                    []struct{ Detail string }
 	// These are the numbers of units, such as customers, that saw the control, the candidate, or both variants.
 	Control, Candidate, Crossed int64
 	Metrics                     []struct {
-		Metric   struct{ Name string }
-		Relative *struct{ Value, Low, High float64 }
-		Text     struct{ Control, Candidate, Difference, Interval string }
+		Metric struct {
+			Name string
+			Cap  float64
+		}
+		Control, Candidate struct{ Capped int64 }
+		Relative           *struct{ Value, Low, High float64 }
+		Text               struct{ Control, Candidate, Difference, Relative, PValue string }
 	}
 }
 

@@ -696,13 +696,13 @@ func TestExperimentPage(t *testing.T) {
 	b.login()
 	b.api.responses["/v1/experiments/ship/results"] = `{"experiment":"ship","status":"running","verdict":"better","summary":"v2 is better than v1.","reasons":[],"control":3074,"candidate":2926,"crossed":1,
 		"plan":{"control":"v1","candidate":"v2","hypothesis":"<it pays>"},"metrics":[
-		{"metric":{"name":"revenue","kind":"mean"},"control":{"mean":10.33},"candidate":{"mean":11.95},"difference":{"value":1.62,"low":0.9,"high":2.3},"relative":{"value":0.157,"low":0.09,"high":0.22},
-			"text":{"control":"10.33","candidate":"11.95","difference":"+15.70 %","interval":"+9.00 % to +22.00 %"}},
-		{"metric":{"name":"buyers","kind":"conversion"},"control":{"mean":0.5436},"candidate":{"mean":0.539},"text":{"control":"54.36 %","candidate":"53.90 %","interval":"too early"}}]}`
+		{"metric":{"name":"revenue","kind":"mean","cap":200},"control":{"mean":10.33,"capped":4},"candidate":{"mean":11.95},"difference":{"value":1.62,"low":0.9,"high":2.3},"relative":{"value":0.157,"low":0.09,"high":0.22},
+			"text":{"control":"10.33","candidate":"11.95","difference":"+1.62 (+0.9 to +2.3)","relative":"+15.70 % (+9.00 to +22.00)"}},
+		{"metric":{"name":"buyers","kind":"conversion"},"control":{"mean":0.5436},"candidate":{"mean":0.539},"text":{"control":"54.36 %","candidate":"53.90 %","difference":"too early"}}]}`
 	p := b.get("/console/experiments/ship")
 	for _, want := range []string{
-		"&lt;it pays&gt;", "v2 is better than v1.", "3074", "1 crossed", "+15.70 %",
-		"+9.00 % to +22.00 %", "<svg", "54.36 %", "too early",
+		"&lt;it pays&gt;", "v2 is better than v1.", "3074", "1 crossed", "+1.62 (+0.9 to +2.3)",
+		"+15.70 % (+9.00 to +22.00)", "4 and 0 units capped", "<svg", "54.36 %", "too early",
 	} {
 		if p.status != 200 || !strings.Contains(strings.ReplaceAll(p.body, "&#43;", "+"), want) {
 			t.Errorf("%d: there is no %s in\n%s", p.status, want, p.body)

@@ -201,6 +201,44 @@ func (x *StopExperiment) GetReason() string {
 	return ""
 }
 
+// EndExperiment stops a running experiment if its planned end has been reached, and does nothing otherwise. The
+// application sends it by itself.
+type EndExperiment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndExperiment) Reset() {
+	*x = EndExperiment{}
+	mi := &file_cqrsflow_experiment_v1_commands_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndExperiment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndExperiment) ProtoMessage() {}
+
+func (x *EndExperiment) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_experiment_v1_commands_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndExperiment.ProtoReflect.Descriptor instead.
+func (*EndExperiment) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_experiment_v1_commands_proto_rawDescGZIP(), []int{4}
+}
+
 // RecordOutcome records a measured value of a unit, while the experiment runs or after it was stopped. Several values
 // of one metric are added up. Outcomes with the same idempotency key are recorded once.
 type RecordOutcome struct {
@@ -218,7 +256,7 @@ type RecordOutcome struct {
 
 func (x *RecordOutcome) Reset() {
 	*x = RecordOutcome{}
-	mi := &file_cqrsflow_experiment_v1_commands_proto_msgTypes[4]
+	mi := &file_cqrsflow_experiment_v1_commands_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -230,7 +268,7 @@ func (x *RecordOutcome) String() string {
 func (*RecordOutcome) ProtoMessage() {}
 
 func (x *RecordOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_experiment_v1_commands_proto_msgTypes[4]
+	mi := &file_cqrsflow_experiment_v1_commands_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -243,7 +281,7 @@ func (x *RecordOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOutcome.ProtoReflect.Descriptor instead.
 func (*RecordOutcome) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_experiment_v1_commands_proto_rawDescGZIP(), []int{4}
+	return file_cqrsflow_experiment_v1_commands_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RecordOutcome) GetUnit() string {
@@ -279,7 +317,8 @@ const file_cqrsflow_experiment_v1_commands_proto_rawDesc = "" +
 	"\bcoverage\x18\x01 \x01(\x05B\n" +
 	"\xbaH\a\x1a\x05\x18\x90N(\x01R\bcoverage\"2\n" +
 	"\x0eStopExperiment\x12 \n" +
-	"\x06reason\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\xd0\x0fR\x06reason\"\xa9\x02\n" +
+	"\x06reason\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\xd0\x0fR\x06reason\"\x0f\n" +
+	"\rEndExperiment\"\xa9\x02\n" +
 	"\rRecordOutcome\x12\xc5\x01\n" +
 	"\x04unit\x18\x01 \x01(\tB\xb0\x01\xbaH\xac\x01\xba\x01\xa8\x01\n" +
 	"\x04unit\x12]must be 1 to 128 of the characters A-Z a-z 0-9 . _ : -, optionally after a tenant and a slash\x1aAthis.matches('^([A-Za-z0-9._:-]{1,64}/)?[A-Za-z0-9._:-]{1,128}$')R\x04unit\x12!\n" +
@@ -298,17 +337,18 @@ func file_cqrsflow_experiment_v1_commands_proto_rawDescGZIP() []byte {
 	return file_cqrsflow_experiment_v1_commands_proto_rawDescData
 }
 
-var file_cqrsflow_experiment_v1_commands_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_cqrsflow_experiment_v1_commands_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_cqrsflow_experiment_v1_commands_proto_goTypes = []any{
 	(*DefineExperiment)(nil), // 0: cqrsflow.experiment.v1.DefineExperiment
 	(*StartExperiment)(nil),  // 1: cqrsflow.experiment.v1.StartExperiment
 	(*WidenExperiment)(nil),  // 2: cqrsflow.experiment.v1.WidenExperiment
 	(*StopExperiment)(nil),   // 3: cqrsflow.experiment.v1.StopExperiment
-	(*RecordOutcome)(nil),    // 4: cqrsflow.experiment.v1.RecordOutcome
-	(*Plan)(nil),             // 5: cqrsflow.experiment.v1.Plan
+	(*EndExperiment)(nil),    // 4: cqrsflow.experiment.v1.EndExperiment
+	(*RecordOutcome)(nil),    // 5: cqrsflow.experiment.v1.RecordOutcome
+	(*Plan)(nil),             // 6: cqrsflow.experiment.v1.Plan
 }
 var file_cqrsflow_experiment_v1_commands_proto_depIdxs = []int32{
-	5, // 0: cqrsflow.experiment.v1.DefineExperiment.plan:type_name -> cqrsflow.experiment.v1.Plan
+	6, // 0: cqrsflow.experiment.v1.DefineExperiment.plan:type_name -> cqrsflow.experiment.v1.Plan
 	1, // [1:1] is the sub-list for method output_type
 	1, // [1:1] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
@@ -328,7 +368,7 @@ func file_cqrsflow_experiment_v1_commands_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cqrsflow_experiment_v1_commands_proto_rawDesc), len(file_cqrsflow_experiment_v1_commands_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

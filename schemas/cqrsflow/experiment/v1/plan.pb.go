@@ -10,6 +10,7 @@ import (
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -42,7 +43,11 @@ type Plan struct {
 	// The metric that determines the result of the experiment.
 	Primary *Metric `protobuf:"bytes,7,opt,name=primary,proto3" json:"primary,omitempty"`
 	// Metrics that must not get worse; at most 20.
-	Guardrails    []*Metric `protobuf:"bytes,8,rep,name=guardrails,proto3" json:"guardrails,omitempty"`
+	Guardrails []*Metric `protobuf:"bytes,8,rep,name=guardrails,proto3" json:"guardrails,omitempty"`
+	// The time at which the experiment stops by itself, and gets its verdict from a fixed-horizon test. That test needs
+	// fewer units than the sequential test, but an earlier verdict can then only be "worse". If the field is absent, the
+	// experiment runs until it is stopped, and the sequential test decides.
+	EndsAt        *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=ends_at,json=endsAt,proto3" json:"ends_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -133,6 +138,13 @@ func (x *Plan) GetGuardrails() []*Metric {
 	return nil
 }
 
+func (x *Plan) GetEndsAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndsAt
+	}
+	return nil
+}
+
 // Metric defines a value that is measured for each unit. The value comes either from events that were decided under the
 // plan or from recorded outcomes.
 type Metric struct {
@@ -147,7 +159,10 @@ type Metric struct {
 	// The type of the events to measure, such as order.v1.OrderPaid; empty for recorded outcomes.
 	Event string `protobuf:"bytes,4,opt,name=event,proto3" json:"event,omitempty"`
 	// The numeric field in these events, such as total.amount; if empty, the events are counted.
-	Field         string `protobuf:"bytes,5,opt,name=field,proto3" json:"field,omitempty"`
+	Field string `protobuf:"bytes,5,opt,name=field,proto3" json:"field,omitempty"`
+	// The most that one unit can contribute to a mean, so that a few outliers do not hide a difference. A larger sum counts
+	// as the cap, and a sum below minus the cap counts as minus the cap. If the field is absent, sums count in full.
+	Cap           *float64 `protobuf:"fixed64,6,opt,name=cap,proto3,oneof" json:"cap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -217,11 +232,18 @@ func (x *Metric) GetField() string {
 	return ""
 }
 
+func (x *Metric) GetCap() float64 {
+	if x != nil && x.Cap != nil {
+		return *x.Cap
+	}
+	return 0
+}
+
 var File_cqrsflow_experiment_v1_plan_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_experiment_v1_plan_proto_rawDesc = "" +
 	"\n" +
-	"!cqrsflow/experiment/v1/plan.proto\x12\x16cqrsflow.experiment.v1\x1a\x1bbuf/validate/validate.proto\"\x8f\x06\n" +
+	"!cqrsflow/experiment/v1/plan.proto\x12\x16cqrsflow.experiment.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc4\x06\n" +
 	"\x04Plan\x12(\n" +
 	"\n" +
 	"hypothesis\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\xd0\x0fR\n" +
@@ -238,8 +260,9 @@ const file_cqrsflow_experiment_v1_plan_proto_rawDesc = "" +
 	"\aprimary\x18\a \x01(\v2\x1e.cqrsflow.experiment.v1.MetricB\x06\xbaH\x03\xc8\x01\x01R\aprimary\x12H\n" +
 	"\n" +
 	"guardrails\x18\b \x03(\v2\x1e.cqrsflow.experiment.v1.MetricB\b\xbaH\x05\x92\x01\x02\x10\x14R\n" +
-	"guardrailsB\v\n" +
-	"\t_coverage\"\xbb\x02\n" +
+	"guardrails\x123\n" +
+	"\aends_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x06endsAtB\v\n" +
+	"\t_coverage\"\xf3\x02\n" +
 	"\x06Metric\x12\xad\x01\n" +
 	"\x04name\x18\x01 \x01(\tB\x98\x01\xbaH\x94\x01\xba\x01\x90\x01\n" +
 	"\x06metric\x12]must be at most 64 lower-case letters, digits, dashes and underscores, starting with a letter\x1a'this.matches('^[a-z][a-z0-9_-]{0,63}$')R\x04name\x12+\n" +
@@ -247,7 +270,9 @@ const file_cqrsflow_experiment_v1_plan_proto_rawDesc = "" +
 	"conversionR\x04kind\x12\x14\n" +
 	"\x05lower\x18\x03 \x01(\bR\x05lower\x12\x1e\n" +
 	"\x05event\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x05event\x12\x1e\n" +
-	"\x05field\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x05fieldBJZHgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1;experimentv1b\x06proto3"
+	"\x05field\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x05field\x12.\n" +
+	"\x03cap\x18\x06 \x01(\x01B\x17\xbaH\x14\x12\x12\x19\x00\x004&\xf5k\fC!\x00\x00\x00\x00\x00\x00\x00\x00H\x00R\x03cap\x88\x01\x01B\x06\n" +
+	"\x04_capBJZHgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1;experimentv1b\x06proto3"
 
 var (
 	file_cqrsflow_experiment_v1_plan_proto_rawDescOnce sync.Once
@@ -263,17 +288,19 @@ func file_cqrsflow_experiment_v1_plan_proto_rawDescGZIP() []byte {
 
 var file_cqrsflow_experiment_v1_plan_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_cqrsflow_experiment_v1_plan_proto_goTypes = []any{
-	(*Plan)(nil),   // 0: cqrsflow.experiment.v1.Plan
-	(*Metric)(nil), // 1: cqrsflow.experiment.v1.Metric
+	(*Plan)(nil),                  // 0: cqrsflow.experiment.v1.Plan
+	(*Metric)(nil),                // 1: cqrsflow.experiment.v1.Metric
+	(*timestamppb.Timestamp)(nil), // 2: google.protobuf.Timestamp
 }
 var file_cqrsflow_experiment_v1_plan_proto_depIdxs = []int32{
 	1, // 0: cqrsflow.experiment.v1.Plan.primary:type_name -> cqrsflow.experiment.v1.Metric
 	1, // 1: cqrsflow.experiment.v1.Plan.guardrails:type_name -> cqrsflow.experiment.v1.Metric
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2, // 2: cqrsflow.experiment.v1.Plan.ends_at:type_name -> google.protobuf.Timestamp
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_cqrsflow_experiment_v1_plan_proto_init() }
@@ -282,6 +309,7 @@ func file_cqrsflow_experiment_v1_plan_proto_init() {
 		return
 	}
 	file_cqrsflow_experiment_v1_plan_proto_msgTypes[0].OneofWrappers = []any{}
+	file_cqrsflow_experiment_v1_plan_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

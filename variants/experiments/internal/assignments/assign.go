@@ -135,6 +135,18 @@ func (f *Follower) StartedBefore(id event.StreamID) (earlier []string) {
 	return earlier
 }
 
+// Overdue returns the running experiments whose planned end is not after now, in no particular order.
+func (f *Follower) Overdue(now time.Time) (ids []event.StreamID) {
+	for id, exp := range f.current.Load().all {
+		end := exp.state.Plan.EndsAt
+		if exp.isRunning() && end != nil && !now.Before(*end) {
+			ids = append(ids, id)
+		}
+	}
+
+	return ids
+}
+
 // findVariant returns the variant that serves a unit, and the experiment that assigned the variant. That experiment is
 // exp or another experiment on the same aggregate type. assignedBy is nil if no experiment covers the unit.
 func (p *plans) findVariant(exp *entry, unit string) (variant string, assignedBy *entry) {

@@ -1,6 +1,8 @@
 package domain
 
 import (
+	"time"
+
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -23,6 +25,10 @@ func define(
 		return nil, err
 	}
 
+	if hasEnded(body.GetPlan(), cmd.RecordedTime) {
+		return nil, rejectPastEnd(body.GetPlan())
+	}
+
 	return singleEvent(&experimentv1.ExperimentDefined{
 		Plan:      body.GetPlan(),
 		DefinedAt: timestamppb.New(cmd.RecordedTime),
@@ -37,6 +43,10 @@ func start(
 ) (decider.Events, error) {
 	if state.GetStatus() != defined {
 		return nil, rejectStatus(cmd.Stream, state, CodeStarted)
+	}
+
+	if hasEnded(state.GetPlan(), cmd.RecordedTime) {
+		return nil, rejectPastEnd(state.GetPlan())
 	}
 
 	return singleEvent(&experimentv1.ExperimentStarted{StartedAt: timestamppb.New(cmd.RecordedTime)})
@@ -80,6 +90,30 @@ func stop(
 		Reason:    body.GetReason(),
 		StoppedAt: timestamppb.New(cmd.RecordedTime),
 	})
+}
+
+// end stops a running experiment at its planned end. It does nothing otherwise, because several processes send the
+// command, and their clocks may be ahead of the processor's.
+func end(
+	cmd decider.CommandInfo,
+	state *experimentv1.ExperimentState,
+	_ *experimentv1.EndExperiment,
+) (decider.Events, error) {
+	if state.GetStatus() != running || !hasEnded(state.GetPlan(), cmd.RecordedTime) {
+		return nil, nil
+	}
+
+	return stop(cmd, state, &experimentv1.StopExperiment{Reason: "The planned end was reached."})
+}
+
+// hasEnded reports whether the plan has an end that is not after now.
+func hasEnded(plan *experimentv1.Plan, now time.Time) bool {
+	return plan.GetEndsAt() != nil && !now.Before(plan.GetEndsAt().AsTime())
+}
+
+func rejectPastEnd(plan *experimentv1.Plan) error {
+	return event.Reject(CodePlanInvalid, "plan.endsAt is %s, which has passed; define the experiment with a later end",
+		plan.GetEndsAt().AsTime().Format(time.RFC3339))
 }
 
 // record stores a value that a client has posted for a metric. Only metrics that do not measure an event accept such
@@ -141,6 +175,11 @@ func checkPlan(plan *experimentv1.Plan) error {
 		if metric.GetEvent() == "" && metric.GetField() != "" {
 			return event.Reject(CodePlanInvalid, "metric %s: field is %q, but event is empty",
 				metric.GetName(), metric.GetField())
+		}
+
+		if metric.Cap != nil && metric.GetKind() != "mean" {
+			return event.Reject(CodePlanInvalid, "metric %s has a cap, but only the kind mean has outliers; remove it",
+				metric.GetName())
 		}
 	}
 

@@ -23,7 +23,8 @@ const (
 	// CodeNotRunning means that the experiment is not running (StopExperiment, WidenExperiment), or has not been
 	// started (RecordOutcome).
 	CodeNotRunning = "experiment_not_running"
-	// CodePlanInvalid means that the plan contradicts itself (DefineExperiment).
+	// CodePlanInvalid means that the plan contradicts itself (DefineExperiment), or that its end has passed
+	// (DefineExperiment, StartExperiment).
 	CodePlanInvalid = "plan_invalid"
 	// CodeMetricUnknown means that the plan has no such metric that outcomes can be posted for (RecordOutcome).
 	CodeMetricUnknown = "metric_unknown"
@@ -32,10 +33,12 @@ const (
 // Aggregate defines experiments. Decisions use the recorded time, so that a client cannot choose when an experiment
 // began.
 var Aggregate = decider.New[*experimentv1.ExperimentState](Name,
+	decider.Version(2),
 	decider.Handle(define, decider.Example(exampleDefinition)),
 	decider.Handle(start),
 	decider.Handle(widen, decider.Example(`{"coverage": 5000}`)),
 	decider.Handle(stop),
+	decider.Handle(end, decider.Internal),
 	decider.Handle(record, decider.Named("outcomes")),
 	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentDefined) {
 		s.Status = defined

@@ -107,6 +107,27 @@ func TestLife(t *testing.T) {
 	}
 }
 
+// EndExperiment stops an experiment once, and never before the planned time.
+func TestPlannedEnd(t *testing.T) {
+	start := &experimentv1.StartExperiment{}
+	end := &experimentv1.EndExperiment{}
+	given(t).WhenCommand(cmd(9, end)).Then()
+
+	planned := plan(func(p *experimentv1.Plan) { p.EndsAt = at(5) })
+	defined := given(t, &experimentv1.ExperimentDefined{Plan: planned})
+	defined.WhenCommand(cmd(5, end)).Then()
+	defined.WhenCommand(cmd(5, start)).ThenRejected(domain.CodePlanInvalid)
+
+	running := defined.WhenCommand(cmd(1, start)).Then(&experimentv1.ExperimentStarted{StartedAt: at(1)})
+	running.WhenCommand(cmd(4, end)).Then()
+	stopped := running.WhenCommand(cmd(5, end)).
+		Then(&experimentv1.ExperimentStopped{Reason: "The planned end was reached.", StoppedAt: at(5)})
+	stopped.WhenCommand(cmd(6, end)).Then()
+
+	withoutEnd := given(t, &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{})
+	withoutEnd.WhenCommand(cmd(9, end)).Then()
+}
+
 // While the experiment runs, its coverage can only grow, so no unit loses the variant that it has seen.
 func TestCoverageOnlyGrows(t *testing.T) {
 	widen := func(to int32) *experimentv1.WidenExperiment { return &experimentv1.WidenExperiment{Coverage: to} }
@@ -162,7 +183,12 @@ func TestInvalidPlansAreRejected(t *testing.T) {
 	for want, change := range map[string]func(*experimentv1.Plan){
 		"compare two different variants": func(p *experimentv1.Plan) { p.Candidate = "v1" },
 		"two metrics are called":         func(p *experimentv1.Plan) { p.Guardrails[0].Name = "revenue" },
-		"but event is empty":             func(p *experimentv1.Plan) { p.Primary.Event = "" },
+		"has a cap": func(p *experimentv1.Plan) {
+			p.Primary.Kind = "conversion"
+			p.Primary.Cap = new(100.0)
+		},
+		"which has passed":   func(p *experimentv1.Plan) { p.EndsAt = at(1) },
+		"but event is empty": func(p *experimentv1.Plan) { p.Primary.Event = "" },
 	} {
 		_, err := decidertest.Decide(domain.Aggregate, cmd(1, define(plan(change))), domain.Aggregate.Fold())
 		if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != domain.CodePlanInvalid ||
@@ -190,6 +216,8 @@ func TestLaws(t *testing.T) {
 				&experimentv1.WidenExperiment{Coverage: rapid.Int32Range(1, domain.Parts).Draw(t, "coverage")},
 				&experimentv1.StartExperiment{},
 				&experimentv1.StopExperiment{},
+				define(plan(func(p *experimentv1.Plan) { p.EndsAt = at(8) })),
+				&experimentv1.EndExperiment{},
 				&experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints", Value: 1},
 			}).Draw(t, "command")))
 		}
@@ -241,7 +269,7 @@ func TestGoldenFolds(t *testing.T) {
 // Every registered command and event is tested here, and the attributes have the status.
 func TestExhaustive(t *testing.T) {
 	spec := aggregates.MustTypeOf(domain.Aggregate)
-	if len(spec.Commands) != 5 || len(spec.Events) != 5 {
+	if len(spec.Commands) != 6 || len(spec.Events) != 5 {
 		t.Errorf("there are new commands or events; test them here: %v %v", spec.Commands, spec.Events)
 	}
 

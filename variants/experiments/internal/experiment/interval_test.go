@@ -33,7 +33,7 @@ func TestNumbersAgreeWithGbstats(t *testing.T) {
 		require.InDelta(t, want, got, 1e-6*max(1, math.Abs(want)))
 	}
 	for _, c := range golden.Differences {
-		got := difference(c.Control, c.Candidate, c.Alpha)
+		got := difference(c.Control, c.Candidate, Sequential.criticalValue(c.Control.Units+c.Candidate.Units, c.Alpha))
 		near(c.Want.Value, got.Value)
 		near(c.Want.Low, got.Low)
 		near(c.Want.High, got.High)

@@ -46,6 +46,8 @@ type Plan struct {
 	// The candidate must be better in the Primary metric, and must not be worse in any of the Guardrails.
 	Primary    Metric   `json:"primary"`
 	Guardrails []Metric `json:"guardrails,omitempty"`
+	// EndsAt is the planned end, or nil if the experiment runs until it is stopped.
+	EndsAt *time.Time `json:"endsAt,omitempty"`
 }
 
 // Metric defines a value that is measured for each unit.
@@ -58,6 +60,8 @@ type Metric struct {
 	// these events. If Field is empty, the events are counted.
 	Event string `json:"event,omitempty"`
 	Field string `json:"field,omitempty"`
+	// Cap is the most that one unit's sum counts, in both directions. Zero means no cap.
+	Cap float64 `json:"cap,omitempty"`
 }
 
 // Metrics returns the primary metric, followed by the guardrails.
@@ -71,6 +75,15 @@ type State struct {
 	StartedAt  *time.Time `json:"startedAt,omitempty"`
 	StoppedAt  *time.Time `json:"stoppedAt,omitempty"`
 	StopReason string     `json:"stopReason,omitempty"`
+}
+
+// test returns the statistical test that applies to the experiment.
+func (s *State) test() Test {
+	if s.Plan.EndsAt == nil || s.StoppedAt == nil || s.StoppedAt.Before(*s.Plan.EndsAt) {
+		return Sequential
+	}
+
+	return FixedHorizon
 }
 
 // ParseState parses a state that the aggregate's codec rendered. Errors wrap event.ErrUndecodable.

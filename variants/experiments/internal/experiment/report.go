@@ -10,7 +10,7 @@ type Verdict string
 
 // The verdicts.
 const (
-	// Undecided means that no metric shows a difference yet.
+	// Undecided means that no metric shows a difference, or that the verdict is planned for a later time.
 	Undecided Verdict = "undecided"
 	// Better means that the candidate is better in the primary metric, and worse in none.
 	Better Verdict = "better"
@@ -36,6 +36,10 @@ const (
 	ValueTooLarge = "value_too_large"
 	// TooFewUnits means that a variant has fewer units than MinUnits.
 	TooFewUnits = "too_few_units"
+	// NoValues means that no unit has a value in a metric, so the metric cannot show a difference.
+	NoValues = "no_values"
+	// BeforePlannedEnd means that the candidate cannot be called better before the planned end.
+	BeforePlannedEnd = "before_planned_end"
 	// UnitsTaken means that an experiment that was started earlier takes units that the plan covers. This reason is
 	// added by the HTTP API, not by NewReport.
 	UnitsTaken = "units_taken"
@@ -45,8 +49,8 @@ const (
 )
 
 const (
-	// alpha is the share of experiments without a true difference that may get the verdict Better or Worse. It does not
-	// depend on the number of metrics, or on how often the results are checked.
+	// alpha is the share of experiments without a true difference that may get the verdict Better or Worse. It applies
+	// to each Test separately, and does not depend on the number of metrics.
 	alpha = 0.05
 	// The verdict is Blocked if the p-value of the sample ratio is below minSampleRatio, or if the share of units seen
 	// in both variants is above maxCrossedShare. GrowthBook has the same defaults.
@@ -62,7 +66,9 @@ type Report struct {
 	StartedAt  *time.Time `json:"startedAt,omitempty"`
 	StoppedAt  *time.Time `json:"stoppedAt,omitempty"`
 	StopReason string     `json:"stopReason,omitempty"`
-	Verdict    Verdict    `json:"verdict"`
+	// Test is "fixed_horizon" once the experiment has reached its planned end, and "sequential" otherwise.
+	Test    Test    `json:"test"`
+	Verdict Verdict `json:"verdict"`
 	// Summary is the verdict as a sentence.
 	Summary string   `json:"summary"`
 	Reasons []Reason `json:"reasons"`
@@ -82,21 +88,27 @@ type Comparison struct {
 	Metric    Metric `json:"metric"`
 	Control   Sample `json:"control"`
 	Candidate Sample `json:"candidate"`
-	// Difference is candidate − control. In 95 % of all experiments, the intervals of all metrics contain the true
-	// differences at all times. Difference is nil until there is enough data to compare.
+	// Difference is candidate − control, and decides the verdict. In 95 % of all experiments, the intervals of all
+	// metrics contain the true differences. Difference is nil until there is enough data to compare.
 	Difference *Interval `json:"difference,omitempty"`
-	// Relative is Difference divided by the control's mean. It is nil unless that mean is above zero.
+	// Relative is the difference as a share of the control's mean. It is nil unless both means are above zero.
 	Relative *Interval `json:"relative,omitempty"`
+	// PValue is the two-sided p-value of the difference, multiplied by the number of metrics, and at most 1. It is nil
+	// except in the fixed-horizon test.
+	PValue *float64 `json:"pValue,omitempty"`
 	// Text contains the same figures, formatted for people.
 	Text Figures `json:"text"`
 }
 
-// Figures are the means of a Comparison, their difference and its interval, as text.
+// Figures are the numbers of a Comparison, as text.
 type Figures struct {
-	Control    string `json:"control"`
-	Candidate  string `json:"candidate"`
+	Control   string `json:"control"`
+	Candidate string `json:"candidate"`
+	// Difference and Relative are estimates with their intervals, such as "+20.42 % (+10.66 to +31.05)".
 	Difference string `json:"difference"`
-	Interval   string `json:"interval"`
+	Relative   string `json:"relative"`
+	// PValue is empty if the Comparison has none.
+	PValue string `json:"pValue,omitempty"`
 }
 
 // NewReport evaluates an experiment. measured contains the samples of the control and the candidate in each metric, in
@@ -110,6 +122,7 @@ func NewReport(id string, state State, crossed int64, measured [][2]Sample) *Rep
 		StartedAt:  state.StartedAt,
 		StoppedAt:  state.StoppedAt,
 		StopReason: state.StopReason,
+		Test:       state.test(),
 		Control:    measured[0][0].Units,
 		Candidate:  measured[0][1].Units,
 		Crossed:    crossed,
@@ -117,12 +130,13 @@ func NewReport(id string, state State, crossed int64, measured [][2]Sample) *Rep
 	}
 	report.SampleRatio = sampleRatio(report.Control, report.Candidate)
 
-	alphaPerMetric := alpha / float64(len(measured)) // Bonferroni correction
 	for i, metric := range state.Plan.Metrics() {
-		comparison := compare(metric, measured[i][0], measured[i][1], alphaPerMetric)
-		comparison.Text.Control = metric.Format(comparison.Control.Mean)
-		comparison.Text.Candidate = metric.Format(comparison.Candidate.Mean)
-		comparison.Text.Difference, comparison.Text.Interval = comparison.Change()
+		comparison := Comparison{Metric: metric, Control: measured[i][0], Candidate: measured[i][1]}
+		if comparison.hasEnoughData() {
+			comparison.estimate(report.Test, len(measured))
+		}
+
+		comparison.Text = comparison.figures()
 		report.Metrics = append(report.Metrics, comparison)
 	}
 
@@ -131,77 +145,121 @@ func NewReport(id string, state State, crossed int64, measured [][2]Sample) *Rep
 	return report
 }
 
-// compare compares the samples of a metric, if there is enough to compare.
-func compare(metric Metric, control, candidate Sample, alpha float64) Comparison {
-	comparison := Comparison{Metric: metric, Control: control, Candidate: candidate}
+// hasEnoughData reports whether the samples can be compared.
+func (c *Comparison) hasEnoughData() bool {
 	switch {
-	case min(control.Units, candidate.Units) < MinUnits:
-		return comparison
-	case control.Variance+candidate.Variance == 0 && control.Mean == candidate.Mean: // nothing has happened yet
-		return comparison
+	case min(c.Control.Units, c.Candidate.Units) < MinUnits:
+		return false
+	case c.Control.Variance+c.Candidate.Variance == 0 && c.Control.Mean == c.Candidate.Mean: // nothing has happened yet
+		return false
 	// Clients may post values for only one variant, which would look like a difference.
-	case metric.Event == "" && min(control.Measured, candidate.Measured) == 0:
-		return comparison
+	case c.Metric.Event == "" && min(c.Control.Measured, c.Candidate.Measured) == 0:
+		return false
 	}
 
-	diff := difference(control, candidate, alpha)
-	comparison.Difference = &diff
-	if base := control.Mean; base > 0 {
-		comparison.Relative = &Interval{Value: diff.Value / base, Low: diff.Low / base, High: diff.High / base}
-	}
+	return true
+}
 
-	return comparison
+// estimate computes the differences. The risk of a wrong verdict is divided among the metrics of the plan (the
+// Bonferroni correction).
+func (c *Comparison) estimate(test Test, metrics int) {
+	criticalValue := test.criticalValue(c.Control.Units+c.Candidate.Units, alpha/float64(metrics))
+	c.Difference = new(difference(c.Control, c.Candidate, criticalValue))
+	c.Relative = relativeDifference(c.Control, c.Candidate, criticalValue)
+	if test == FixedHorizon {
+		c.PValue = new(min(1, float64(metrics)*pValue(c.Control, c.Candidate)))
+	}
+}
+
+func (r *Report) addReason(code, format string, args ...any) {
+	r.Reasons = append(r.Reasons, Reason{code, fmt.Sprintf(format, args...)})
 }
 
 // decideVerdict returns the verdict, and appends the reasons for it to r.Reasons.
 func (r *Report) decideVerdict() Verdict {
-	addReason := func(code, format string, args ...any) {
-		r.Reasons = append(r.Reasons, Reason{code, fmt.Sprintf(format, args...)})
-	}
-	if r.SampleRatio < minSampleRatio {
-		addReason(SampleRatioMismatch,
-			"%s has %d units, and %s has %d; each should have half (p = %.2g). Find out which units are lost or "+
-				"counted twice",
-			r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, r.SampleRatio)
-	}
-
-	if seen := r.Control + r.Candidate + r.Crossed; float64(r.Crossed) > maxCrossedShare*float64(seen) {
-		addReason(Crossover, "%d of %d units were seen in both variants; at most %v %% may be",
-			r.Crossed, seen, 100*maxCrossedShare)
-	}
-
-	for _, m := range r.Metrics {
-		if n := m.Control.TooLarge + m.Candidate.TooLarge; n > 0 {
-			addReason(ValueTooLarge, "%s: the values of %d units add up to more than %g, which is too large to compare",
-				m.Metric.Name, n, MaxValue)
-		}
-	}
-
+	r.checkDataQuality()
 	if len(r.Reasons) > 0 {
 		return Blocked
 	}
 
-	if r.Status != Defined && min(r.Control, r.Candidate) < MinUnits {
-		addReason(TooFewUnits, "%s has %d units, and %s has %d; each needs %d",
-			r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, MinUnits)
-	}
+	r.explainMissingData()
 
+	// Before a planned end, only harm is reported. Otherwise, people would take the first of two tests that shows the
+	// result that they hope for.
+	isBeforePlannedEnd := r.Status == Running && r.Plan.EndsAt != nil
 	verdict := Undecided
 	for i, m := range r.Metrics {
-		difference, interval := m.Change()
 		switch better, worse := m.direction(); {
 		case worse:
-			addReason(MetricWorse, "%s: %s (%s)", m.Metric.Name, difference, interval)
+			r.addReason(MetricWorse, "%s", m.describe())
 			verdict = Worse
-		case better:
-			addReason(MetricBetter, "%s: %s (%s)", m.Metric.Name, difference, interval)
+		case better && !isBeforePlannedEnd:
+			r.addReason(MetricBetter, "%s", m.describe())
 			if i == 0 { // only the primary metric can make the candidate better
 				verdict = Better
 			}
 		}
 	}
 
+	if isBeforePlannedEnd && verdict == Undecided {
+		r.addReason(BeforePlannedEnd, "the verdict is planned for %s; until then, only harm is reported",
+			formatTime(r.Plan.EndsAt))
+	}
+
 	return verdict
+}
+
+// checkDataQuality adds a reason for each sign that the numbers cannot be trusted.
+func (r *Report) checkDataQuality() {
+	if r.SampleRatio < minSampleRatio {
+		r.addReason(SampleRatioMismatch,
+			"%s has %d units, and %s has %d; each should have half (p = %.2g). Find out which units are lost or "+
+				"counted twice",
+			r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, r.SampleRatio)
+	}
+
+	if seen := r.Control + r.Candidate + r.Crossed; float64(r.Crossed) > maxCrossedShare*float64(seen) {
+		r.addReason(Crossover, "%d of %d units were seen in both variants; at most %v %% may be",
+			r.Crossed, seen, 100*maxCrossedShare)
+	}
+
+	for _, m := range r.Metrics {
+		if n := m.Control.Capped + m.Candidate.Capped; n > 0 && m.Metric.Cap == 0 {
+			r.addReason(ValueTooLarge,
+				"%s: the values of %d units add up to more than %g, which is too large to compare",
+				m.Metric.Name, n, MaxValue)
+		}
+	}
+}
+
+// explainMissingData adds a reason for each lack of data that prevents a comparison.
+func (r *Report) explainMissingData() {
+	if r.Status != Defined && min(r.Control, r.Candidate) < MinUnits {
+		r.addReason(TooFewUnits, "%s has %d units, and %s has %d; each needs %d",
+			r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, MinUnits)
+	}
+	if r.Control+r.Candidate == 0 {
+		return
+	}
+
+	for _, m := range r.Metrics {
+		metric := m.Metric
+		isEmpty := m.Control.Measured+m.Candidate.Measured == 0
+		switch {
+		case metric.Event == "" && min(m.Control.Measured, m.Candidate.Measured) == 0:
+			r.addReason(NoValues,
+				"%s: outcomes were posted for %d units of %s and %d of %s; post them for both variants, also if "+
+					"they are zero",
+				metric.Name, m.Control.Measured, r.Plan.Control, m.Candidate.Measured, r.Plan.Candidate)
+		case isEmpty && metric.Field == "":
+			r.addReason(NoValues, "%s: no unit has an event %s that was decided under this experiment",
+				metric.Name, metric.Event)
+		case isEmpty:
+			r.addReason(NoValues,
+				"%s: no unit has an event %s that was decided under this experiment and has a value in %s",
+				metric.Name, metric.Event, metric.Field)
+		}
+	}
 }
 
 // direction reports whether the candidate is better or worse. Both results are false if the interval is missing or

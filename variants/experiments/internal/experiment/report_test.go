@@ -79,19 +79,19 @@ func TestVerdicts(t *testing.T) {
 			0,
 			[][2]Sample{revenue(20.2), {conversionSample(0, 1000), conversionSample(1, 1000)}},
 			Undecided,
-			nil,
+			[]string{NoValues},
 		},
 		"only one variant posts": {
 			0,
 			[][2]Sample{revenue(20.2), {conversionSample(0, 1000), conversionSample(900, 1000)}},
 			Undecided,
-			nil,
+			[]string{NoValues},
 		},
 		"no complaints": {
 			0,
 			[][2]Sample{revenue(24), {conversionSample(0, 1000), conversionSample(0, 1000)}},
 			Better,
-			[]string{MetricBetter},
+			[]string{NoValues, MetricBetter},
 		},
 		"all complain, or nobody": {
 			0,
@@ -120,7 +120,7 @@ func TestVerdicts(t *testing.T) {
 						Measured: 1000,
 						Mean:     MaxValue / 1000,
 						Variance: MaxValue * MaxValue / 1000,
-						TooLarge: 1,
+						Capped:   1,
 					},
 				},
 				same,
@@ -136,6 +136,101 @@ func TestVerdicts(t *testing.T) {
 		_, err := json.Marshal(r) // no infinities
 		require.NoError(t, err, name)
 	}
+}
+
+// planned returns an experiment with one conversion metric and a planned end. It was stopped this long after the end,
+// or is running if stoppedAfter is nil.
+func planned(stoppedAfter *time.Duration) State {
+	state := running()
+	state.Plan.Primary = Metric{Name: "retention", Kind: Conversion, Event: "game.v1.Returned"}
+	state.Plan.Guardrails = nil
+	state.Plan.EndsAt = new(at.Add(14 * 24 * time.Hour))
+	if stoppedAfter != nil {
+		state.Status = Stopped
+		state.StoppedAt = new(state.Plan.EndsAt.Add(*stoppedAfter))
+	}
+
+	return state
+}
+
+func ended() State { return planned(new(time.Duration(0))) }
+
+// cookieCats contains the players who came back on day 7, in the public data of the game Cookie Cats.
+var cookieCats = [][2]Sample{{conversionSample(8502, 44700), conversionSample(8279, 45489)}}
+
+func TestPlannedEndGivesThePublishedResultOfCookieCats(t *testing.T) {
+	report := NewReport("gate", ended(), 0, cookieCats)
+	require.Equal(t, FixedHorizon, report.Test)
+	require.Equal(t, Worse, report.Verdict)
+	require.Equal(t, []Reason{
+		{MetricWorse, "retention: -0.82 points (-1.33 to -0.31), which is -4.31 %; p = 0.0016"},
+	}, report.Reasons)
+}
+
+func TestOnlyThePlannedEndHasTheFixedHorizonTest(t *testing.T) {
+	control := conversionSample(200, 2000)
+	slightlyBetter := [][2]Sample{{control, conversionSample(245, 2000)}}
+	muchBetter := [][2]Sample{{control, conversionSample(400, 2000)}}
+	muchWorse := [][2]Sample{{control, conversionSample(100, 2000)}}
+	stoppedEarly := planned(new(-time.Second))
+	for name, tc := range map[string]struct {
+		state    State
+		measured [][2]Sample
+		test     Test
+		verdict  Verdict
+		codes    []string
+	}{
+		"no success before the end": {planned(nil), muchBetter, Sequential, Undecided, []string{BeforePlannedEnd}},
+		"harm before the end":       {planned(nil), muchWorse, Sequential, Worse, []string{MetricWorse}},
+		"slight harm before":        {planned(nil), cookieCats, Sequential, Undecided, []string{BeforePlannedEnd}},
+		"stopped early, slightly":   {stoppedEarly, slightlyBetter, Sequential, Undecided, nil},
+		"stopped early, clearly":    {stoppedEarly, muchBetter, Sequential, Better, []string{MetricBetter}},
+		"at the end":                {ended(), slightlyBetter, FixedHorizon, Better, []string{MetricBetter}},
+		"stopped late":              {planned(new(time.Hour)), slightlyBetter, FixedHorizon, Better, []string{MetricBetter}},
+		"no difference at the end":  {ended(), [][2]Sample{{control, control}}, FixedHorizon, Undecided, nil},
+		"all against none": {
+			ended(),
+			[][2]Sample{{conversionSample(0, 2000), conversionSample(2000, 2000)}},
+			FixedHorizon,
+			Better,
+			[]string{MetricBetter},
+		},
+	} {
+		report := NewReport("gate", tc.state, 0, tc.measured)
+		require.Equal(t, tc.test, report.Test, name)
+		require.Equal(t, tc.verdict, report.Verdict, name)
+		require.Equal(t, tc.codes, codes(report), name)
+		_, err := json.Marshal(report) // no infinities
+		require.NoError(t, err, name)
+	}
+}
+
+// A verdict and the p-value that explains it must agree, whatever the number of metrics is.
+func TestPValuesIncludeTheCorrectionForSeveralMetrics(t *testing.T) {
+	state := ended()
+	state.Plan.Guardrails = []Metric{{Name: "buyers", Kind: Conversion, Event: "game.v1.Bought"}}
+	control := conversionSample(200, 2000)
+	for converted := int64(230); converted < 260; converted++ {
+		report := NewReport("gate", state, 0, [][2]Sample{
+			{control, conversionSample(converted, 2000)},
+			{control, control},
+		})
+		require.Equal(t, report.Verdict == Better, *report.Metrics[0].PValue < alpha, "%d converted", converted)
+		require.Equal(t, 1.0, *report.Metrics[1].PValue)
+	}
+}
+
+func TestResultsSayThatNoUnitHasTheEvent(t *testing.T) {
+	nobody := Sample{Units: 200}
+	report := NewReport("ship", running(), 0, [][2]Sample{
+		{nobody, nobody},
+		{conversionSample(2, 200), conversionSample(2, 200)},
+	})
+	require.Equal(t, []Reason{{
+		NoValues,
+		"revenue: no unit has an event order.v1.OrderPaid that was decided under this experiment and has a value in " +
+			"total.amount",
+	}}, report.Reasons)
 }
 
 // Each additional metric widens the intervals of the other metrics, so that the confidence level applies to all
@@ -167,7 +262,7 @@ func TestTable(t *testing.T) {
 	for _, want := range []string{
 		"ship: running since 2026-01-31 12:00:00Z\nit pays\n",
 		"better: v2 is better than v1.", "units       1000    1000",
-		"metric_better: revenue: +20.00 % (", "complaints  0.00 %  0.20 %  –", "too early",
+		"metric_better: revenue: +4 (", "which is +20.00 %", "complaints  0.00 %  0.20 %  too early",
 	} {
 		require.Contains(t, print(), want)
 	}

@@ -23,11 +23,22 @@ func (r *Report) WriteTable(w io.Writer) error {
 	}
 
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintf(tw, "\n\t%s\t%s\tDIFFERENCE\tINTERVAL\n", r.Plan.Control, r.Plan.Candidate)
-	fmt.Fprintf(tw, "units\t%d\t%d\t\t%d crossed\n", r.Control, r.Candidate, r.Crossed)
+	fmt.Fprintf(tw, "\n\t%s\t%s\tDIFFERENCE\tRELATIVE\n", r.Plan.Control, r.Plan.Candidate)
+	fmt.Fprintf(tw, "units\t%d\t%d\t%d crossed\t\n", r.Control, r.Candidate, r.Crossed)
 	for _, m := range r.Metrics {
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", m.Metric.Name, m.Text.Control, m.Text.Candidate, m.Text.Difference,
-			m.Text.Interval)
+		cells := []string{m.Metric.Name, m.Text.Control, m.Text.Candidate, m.Text.Difference, m.Text.Relative}
+		if m.PValue != nil {
+			cells = append(cells, m.Text.PValue)
+		}
+
+		fmt.Fprintln(tw, strings.Join(cells, "\t"))
+	}
+
+	for _, m := range r.Metrics {
+		if m.Metric.Cap != 0 {
+			fmt.Fprintf(tw, "%s is capped at %s, which affects %d units of %s and %d of %s.\n", m.Metric.Name,
+				formatNumber(m.Metric.Cap), m.Control.Capped, r.Plan.Control, m.Candidate.Capped, r.Plan.Candidate)
+		}
 	}
 
 	return tw.Flush()
@@ -44,6 +55,9 @@ func (r *Report) summary() string {
 		return "The numbers cannot be trusted. Find the cause before you draw conclusions from them."
 	case r.Status == Defined:
 		return "The experiment has not been started."
+	case r.Test == FixedHorizon:
+		return "The experiment has reached its planned end without a significant difference. The intervals show " +
+			"which effects are possible."
 	case r.Status == Stopped:
 		return "The experiment was stopped before it showed a difference. The intervals show which effects are " +
 			"possible."
@@ -54,17 +68,18 @@ func (r *Report) summary() string {
 
 // period describes when the experiment ran.
 func (r *Report) period() string {
-	const layout = "2006-01-02 15:04:05Z"
-	at := func(t *time.Time) string { return t.UTC().Format(layout) }
 	switch {
 	case r.StartedAt == nil:
 		return "not started"
 	case r.StoppedAt == nil:
-		return "running since " + at(r.StartedAt)
+		return "running since " + formatTime(r.StartedAt)
 	}
 
-	return strings.TrimSpace(fmt.Sprintf("ran from %s to %s. %s", at(r.StartedAt), at(r.StoppedAt), r.StopReason))
+	period := fmt.Sprintf("ran from %s to %s. %s", formatTime(r.StartedAt), formatTime(r.StoppedAt), r.StopReason)
+	return strings.TrimSpace(period)
 }
+
+func formatTime(t *time.Time) string { return t.UTC().Format("2006-01-02 15:04:05Z") }
 
 // Format returns a mean of the metric as text.
 func (m Metric) Format(mean float64) string {
@@ -94,18 +109,46 @@ func formatSigned(v float64) string {
 	return formatNumber(v)
 }
 
-// Change returns the difference and its interval as text. They are in percent of the control's mean if that mean is
-// above zero, and absolute otherwise.
-func (c Comparison) Change() (difference, interval string) {
-	estimate, format := c.Difference, formatSigned
+// figures returns the numbers of the comparison as text.
+func (c *Comparison) figures() Figures {
+	figures := Figures{
+		Control:    c.Metric.Format(c.Control.Mean),
+		Candidate:  c.Metric.Format(c.Candidate.Mean),
+		Difference: "too early",
+		Relative:   "–",
+	}
+
+	switch {
+	case c.Difference != nil && c.Metric.Kind == Conversion:
+		figures.Difference = c.Difference.formatHundredths("points")
+	case c.Difference != nil:
+		d := c.Difference
+		figures.Difference = fmt.Sprintf("%s (%s to %s)", formatSigned(d.Value), formatSigned(d.Low), formatSigned(d.High))
+	}
 	if c.Relative != nil {
-		estimate = c.Relative
-		format = func(v float64) string { return fmt.Sprintf("%+.2f %%", 100*v) }
+		figures.Relative = c.Relative.formatHundredths("%")
+	}
+	if c.PValue != nil {
+		figures.PValue = fmt.Sprintf("p = %.2g", *c.PValue)
 	}
 
-	if estimate == nil {
-		return "–", "too early"
+	return figures
+}
+
+// formatHundredths formats an interval in percent or in percentage points, such as "-0.82 points (-1.33 to -0.31)".
+func (i *Interval) formatHundredths(unit string) string {
+	return fmt.Sprintf("%+.2f %s (%+.2f to %+.2f)", 100*i.Value, unit, 100*i.Low, 100*i.High)
+}
+
+// describe returns the difference as the detail of a Reason.
+func (c *Comparison) describe() string {
+	text := c.Metric.Name + ": " + c.Text.Difference
+	if c.Relative != nil {
+		text += fmt.Sprintf(", which is %+.2f %%", 100*c.Relative.Value)
+	}
+	if c.PValue != nil {
+		text += "; " + c.Text.PValue
 	}
 
-	return format(estimate.Value), format(estimate.Low) + " to " + format(estimate.High)
+	return text
 }

@@ -20,8 +20,8 @@ func TestNumbersForPeople(t *testing.T) {
 		}
 	}
 
-	difference, interval := (Comparison{Difference: &Interval{Value: 9.3726, Low: -0.5, High: 20}}).Change()
-	if difference != "+9.37" || interval != "-0.5 to +20" {
-		t.Errorf("got %s and %s, want +9.37 and -0.5 to +20", difference, interval)
+	comparison := Comparison{Difference: &Interval{Value: 9.3726, Low: -0.5, High: 20}}
+	if got, want := comparison.figures().Difference, "+9.37 (-0.5 to +20)"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

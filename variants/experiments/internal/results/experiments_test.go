@@ -11,6 +11,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"gonum.org/v1/gonum/stat"
 	"google.golang.org/protobuf/proto"
 
@@ -242,13 +243,47 @@ func TestEnormousOutcomes(t *testing.T) {
 	f.follow()
 	r := f.results("ship")
 	if m := r.Metrics[2]; r.Verdict != experiment.Blocked || r.Reasons[0].Code != experiment.ValueTooLarge ||
-		m.Control.TooLarge != 1 || m.Control.Mean != experiment.MaxValue/200 {
+		m.Control.Capped != 1 || m.Control.Mean != experiment.MaxValue/200 {
 		t.Errorf("got %s (%v) and the metric %+v; want blocked by a value that is too large", r.Verdict, r.Reasons, m)
 	}
 
 	if _, err := json.Marshal(r); err != nil {
 		t.Error(err)
 	}
+}
+
+// One very large order hides a real difference, unless the plan has a cap.
+func TestCapLimitsOutliers(t *testing.T) {
+	f := newFixture(t)
+	for id, limit := range map[string]*float64{"plain": nil, "capped": new(49.5)} {
+		revenue := &experimentv1.Metric{
+			Name: "revenue", Kind: "mean", Event: "order.v1.OrderPaid", Field: "total.amount", Cap: limit,
+		}
+		plan := &experimentv1.Plan{Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2", Primary: revenue}
+		started := &experimentv1.ExperimentStarted{StartedAt: logtest.At(0)}
+		f.log.Append(t, "experiment", logtest.One(id, &experimentv1.ExperimentDefined{Plan: plan}, started))
+		f.placeOrders(id, 400, func(i int, _ string) string {
+			switch i {
+			case 0:
+				return "3000.00"
+			case 1:
+				return "-3000.00"
+			}
+
+			return fmt.Sprint(10 + i%5 + 5*(i%2))
+		})
+	}
+
+	f.follow()
+	assert.Equal(t, experiment.Undecided, f.results("plain").Verdict)
+
+	capped := f.results("capped")
+	assert.Equal(t, experiment.Better, capped.Verdict)
+	revenue := capped.Metrics[0]
+	assert.Equal(t, int64(1), revenue.Control.Capped)
+	assert.Equal(t, int64(1), revenue.Candidate.Negative)
+	assert.InDelta(t, 12+(49.5-10)/200, revenue.Control.Mean, 1e-9)
+	assert.InDelta(t, 17+(-49.5-16)/200, revenue.Candidate.Mean, 1e-9)
 }
 
 // Assignments without a valid experiment or unit are ignored, so a forged header cannot make the projection fail.

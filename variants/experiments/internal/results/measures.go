@@ -1,6 +1,7 @@
 package results
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,13 +65,15 @@ func (q Reader) readReport(ctx context.Context, tx pgx.Tx, id event.StreamID) (*
 // Sums are decimals, so the result does not depend on the order of rows. The query uses a union instead of a join,
 // because PostgreSQL has no statistics for tables that have just been filled, and would choose a bad plan.
 //
-// $1 is the experiment, $2 the event type, and $3 the field. $4 is true for a conversion metric. $5 is MaxValue.
+// $1 is the experiment, $2 the event type, and $3 the field. $4 is true for a conversion metric. $5 is the metric's
+// cap, or else MaxValue.
 const selectSamples = `SELECT variant, count(*), count(total), avg(value)::float8,
-		coalesce(var_samp(value), 0)::float8, count(*) FILTER (WHERE abs(total) > $5)
+		coalesce(var_samp(value), 0)::float8, count(*) FILTER (WHERE value < 0),
+		count(*) FILTER (WHERE abs(total) > $5::numeric)
 	FROM (
 		SELECT CASE WHEN min(variant) = max(variant) THEN min(variant) ELSE '' END AS variant, sum(total) AS total,
 			CASE WHEN $4 THEN (coalesce(sum(total), 0) > 0)::integer
-				ELSE greatest(least(coalesce(sum(total), 0), $5), -$5) END AS value
+				ELSE greatest(least(coalesce(sum(total), 0), $5::numeric), -$5::numeric) END AS value
 		FROM (
 			SELECT unit, variant, NULL::numeric AS total FROM {views}.experiment_units WHERE experiment = $1
 			UNION ALL
@@ -95,13 +98,15 @@ func (q Reader) samples(
 		field = metric.Name
 	}
 
+	isConversion := metric.Kind == experiment.Conversion
+	limit := formatDecimal(cmp.Or(metric.Cap, experiment.MaxValue))
 	// ForEachRow returns the error of Query.
-	rows, _ := tx.Query(ctx, q.pool.SQL(selectSamples), string(id), metric.Event, field,
-		metric.Kind == experiment.Conversion,
-		int64(experiment.MaxValue))
+	rows, _ := tx.Query(ctx, q.pool.SQL(selectSamples), string(id), metric.Event, field, isConversion, limit)
 	var variant string
 	var sample experiment.Sample
-	columns := []any{&variant, &sample.Units, &sample.Measured, &sample.Mean, &sample.Variance, &sample.TooLarge}
+	columns := []any{
+		&variant, &sample.Units, &sample.Measured, &sample.Mean, &sample.Variance, &sample.Negative, &sample.Capped,
+	}
 	_, err = pgx.ForEachRow(rows, columns, func() error {
 		switch variant {
 		case plan.Control:
