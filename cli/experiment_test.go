@@ -36,8 +36,9 @@ func TestExperiment(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	d := startDev(t, dir)
 	d.await("Ctrl-C stops")
-	if out := d.client(0, "experiment", "size", "--rate", "19%", "--effect", "5%"); !strings.Contains(out, "27274") {
-		t.Errorf("size: %s", out)
+	_, size, problem := runCLI(t, "", nil, "experiment", "size", "--rate", "19%", "--effect", "5%")
+	if !strings.Contains(size, "27274") {
+		t.Errorf("size: %s%s", size, problem)
 	}
 
 	d.client(1, "experiment", "start", "shipping")

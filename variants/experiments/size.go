@@ -41,7 +41,7 @@ func (c *experimentSizeCmd) Run(env *subcommand.Env) error {
 func (c *experimentSizeCmd) compute() (experimentSize, error) {
 	power := float64(c.Power)
 	if isValid := power >= 0.5 && power < 1; !isValid {
-		return experimentSize{}, subcommand.UsageErrorf("--power is %v; it must be at least 50%% and below 100%%", power)
+		return experimentSize{}, subcommand.UsageErrorf("--power is %v; it must be from 50%% to below 100%%", power)
 	}
 	if c.Metrics < 1 {
 		return experimentSize{}, subcommand.UsageErrorf("--metrics is %d; a plan has at least one metric", c.Metrics)
@@ -76,8 +76,8 @@ func (c *experimentSizeCmd) effect() (experiment.Effect, error) {
 	changed := rate * (1 + change)
 	if isValid := rate > 0 && rate < 1 && changed >= 0 && changed <= 1; !isValid {
 		return experiment.Effect{}, subcommand.UsageErrorf(
-			"the rate would change from %.4g%% to %.4g%%, but must be between 0%% and 100%%; write --rate and --effect "+
-				"like 19%% or 0.19", 100*rate, 100*changed)
+			"the rate would change from %.4g%% to %.4g%%, but must be between 0%% and 100%%; "+
+				"write --rate and --effect like 19%% or 0.19", 100*rate, 100*changed)
 	}
 
 	return experiment.ConversionEffect(rate, change), nil

@@ -185,6 +185,7 @@ func TestUnitsNeededGiveThePower(t *testing.T) {
 			all[i].look(metric, effect, test, &control, &candidate)
 		}
 
-		assert.InDelta(t, 0.8, share(all, func(f findings) bool { return f.decided }), 0.03, "%s, %d units", test, units)
+		power := share(all, func(f findings) bool { return f.decided })
+		assert.InDelta(t, 0.8, power, 0.03, "%s, %d units", test, units)
 	}
 }

@@ -173,6 +173,7 @@ func TestOnlyThePlannedEndHasTheFixedHorizonTest(t *testing.T) {
 	muchBetter := [][2]Sample{{control, conversionSample(400, 2000)}}
 	muchWorse := [][2]Sample{{control, conversionSample(100, 2000)}}
 	stoppedEarly := planned(new(-time.Second))
+	stoppedLate := planned(new(time.Hour))
 	for name, tc := range map[string]struct {
 		state    State
 		measured [][2]Sample
@@ -186,7 +187,7 @@ func TestOnlyThePlannedEndHasTheFixedHorizonTest(t *testing.T) {
 		"stopped early, slightly":   {stoppedEarly, slightlyBetter, Sequential, Undecided, nil},
 		"stopped early, clearly":    {stoppedEarly, muchBetter, Sequential, Better, []string{MetricBetter}},
 		"at the end":                {ended(), slightlyBetter, FixedHorizon, Better, []string{MetricBetter}},
-		"stopped late":              {planned(new(time.Hour)), slightlyBetter, FixedHorizon, Better, []string{MetricBetter}},
+		"stopped late":              {stoppedLate, slightlyBetter, FixedHorizon, Better, []string{MetricBetter}},
 		"no difference at the end":  {ended(), [][2]Sample{{control, control}}, FixedHorizon, Undecided, nil},
 		"all against none": {
 			ended(),

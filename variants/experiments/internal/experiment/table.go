@@ -122,8 +122,7 @@ func (c *Comparison) figures() Figures {
 	case c.Difference != nil && c.Metric.Kind == Conversion:
 		figures.Difference = c.Difference.formatHundredths("points")
 	case c.Difference != nil:
-		d := c.Difference
-		figures.Difference = fmt.Sprintf("%s (%s to %s)", formatSigned(d.Value), formatSigned(d.Low), formatSigned(d.High))
+		figures.Difference = c.Difference.format()
 	}
 	if c.Relative != nil {
 		figures.Relative = c.Relative.formatHundredths("%")
@@ -133,6 +132,11 @@ func (c *Comparison) figures() Figures {
 	}
 
 	return figures
+}
+
+// format formats an interval, such as "+2.07 (+1.04 to +3.1)".
+func (i *Interval) format() string {
+	return fmt.Sprintf("%s (%s to %s)", formatSigned(i.Value), formatSigned(i.Low), formatSigned(i.High))
 }
 
 // formatHundredths formats an interval in percent or in percentage points, such as "-0.82 points (-1.33 to -0.31)".

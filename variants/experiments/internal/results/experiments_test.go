@@ -259,7 +259,9 @@ func TestCapLimitsOutliers(t *testing.T) {
 		revenue := &experimentv1.Metric{
 			Name: "revenue", Kind: "mean", Event: "order.v1.OrderPaid", Field: "total.amount", Cap: limit,
 		}
-		plan := &experimentv1.Plan{Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2", Primary: revenue}
+		plan := &experimentv1.Plan{
+			Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2", Primary: revenue,
+		}
 		started := &experimentv1.ExperimentStarted{StartedAt: logtest.At(0)}
 		f.log.Append(t, "experiment", logtest.One(id, &experimentv1.ExperimentDefined{Plan: plan}, started))
 		f.placeOrders(id, 400, func(i int, _ string) string {
