@@ -343,6 +343,10 @@ func (m *Measurement) complete(consumer Consumer, status *operator.ConsumerStatu
 		status.Lag = operator.Unknown
 	}
 
+	if len(status.Reads) == 0 {
+		m.addDeclaredInputs(consumer, status)
+	}
+
 	if pause, isPaused := m.state.Pauses[status.Name]; isPaused {
 		status.Pause = &pause
 		status.MayRepeat = describeRepetitions(*status)
@@ -365,6 +369,23 @@ func (m *Measurement) complete(consumer Consumer, status *operator.ConsumerStatu
 		status.State = operator.StateStopped
 	default:
 		status.State = operator.StateRunning
+	}
+}
+
+// logReader is a Consumer that knows its logs from the program, without a server.
+type logReader interface {
+	readsLog(log string) bool
+}
+
+// addDeclaredInputs names the logs of a consumer whose positions do not exist yet, or cannot be read. The consumer
+// would otherwise be missing from the views of these logs during an outage.
+func (m *Measurement) addDeclaredInputs(consumer Consumer, status *operator.ConsumerStatus) {
+	reader, isReader := consumer.(logReader)
+	for _, log := range m.admin.Logs {
+		if isReader && reader.readsLog(log) {
+			input := operator.ConsumerOf{Aggregate: log, Lag: status.Lag, Partitions: []operator.FlowPartition{}}
+			status.Reads = append(status.Reads, input)
+		}
 	}
 }
 

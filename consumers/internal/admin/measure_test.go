@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -66,6 +67,21 @@ func TestAPartitionWithoutAnEndDoesNotLookEmpty(t *testing.T) {
 			require.ErrorIs(t, err, event.ErrUnavailable)
 			assert.Equal(t, want, partitions)
 			assert.Error(t, m.checkComplete())
+		})
+	}
+}
+
+func TestAConsumerWithoutPositionsNamesItsLogs(t *testing.T) {
+	for name, progressErr := range map[string]error{"it has never run": nil, "PostgreSQL is down": assert.AnError} {
+		t.Run(name, func(t *testing.T) {
+			admin := &Admin{Logs: []string{"customer", "order"}, Names: []string{"search"}}
+			cfg := runner.Config{Name: "search", Aggregates: map[string]*aggregates.Type{"order": {}}}
+			m := &Measurement{admin: admin, state: &consumerstate.State{}, progressErr: progressErr}
+			m.Consumers = []Consumer{admin.NewVersioned(consumerinfo.Index, nil, cfg)}
+
+			want := operator.ConsumerOf{Aggregate: "order", Lag: operator.Unknown}
+			want.Partitions = []operator.FlowPartition{}
+			assert.Equal(t, []operator.ConsumerOf{want}, m.Statuses(t.Context())[0].Reads)
 		})
 	}
 }

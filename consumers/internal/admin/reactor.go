@@ -56,6 +56,8 @@ func (t *Transactional) RetainedGroups() []consumerstate.Group {
 	return []consumerstate.Group{{ID: t.reactor.Group(), IsJoined: true}}
 }
 
+func (t *Transactional) readsLog(log string) bool { return t.reactor.Reads()[log] != nil }
+
 // Status implements Consumer.
 func (t *Transactional) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	group := t.reactor.Group()

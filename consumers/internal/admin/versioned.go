@@ -72,6 +72,8 @@ func (s *Versioned) groupID(version int) string {
 	return consumerinfo.GroupID(s.admin.Prefix, s.Name(), version)
 }
 
+func (s *Versioned) readsLog(log string) bool { return s.Runner.Aggregates[log] != nil }
+
 // Status implements Consumer.
 func (s *Versioned) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	if m.progressErr != nil {
