@@ -50,7 +50,8 @@ type Attempt struct {
 	Detail        string      `json:"detail,omitempty" doc:"The reason as text."`
 	Replayed      bool        `json:"replayed,omitempty" doc:"True if a command with this ID had already been accepted, so that this one was not executed."`
 	Uncompared    bool        `json:"uncompared,omitempty" doc:"True if the repetition was recognized only by its ID, so that it may differ from the accepted command."`
-	Version       int64       `json:"version" doc:"Version of the aggregate after the command, or the version on which an unsuccessful command was decided."`
+	Version       int64       `json:"version" doc:"Version of the aggregate after the command, or the version on which an unsuccessful command was decided. It is 0 if the command has failed before that."`
+	Offset        int64       `json:"offset" doc:"The command's offset in its partition. It distinguishes attempts that have the same ID."`
 	RecordedTime  string      `json:"recordedTime" format:"date-time"`
 	Principal     string      `json:"principal,omitempty" doc:"The sender of the command."`
 	CorrelationID string      `json:"correlationId,omitempty"`

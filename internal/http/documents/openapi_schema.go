@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -121,9 +122,33 @@ func (d *Builder) fieldSchema(field protoreflect.FieldDescriptor, dir direction)
 	schema.Description = d.comments[string(field.FullName())]
 	if dir == sent {
 		addConstraints(schema, rulesOf(field))
+	} else if zero := zeroValueOf(field, schema); zero != nil {
+		// The keyword "default" would make generators of clients assume that the field is always present.
+		schema.Extensions = map[string]any{"x-zero-value": zero}
 	}
 
 	return schema
+}
+
+// zeroValueOf returns the value of a number, a boolean or an enum that a response omits. It returns nil if the absence
+// of the field can mean that it is unset, empty or erased.
+func zeroValueOf(field protoreflect.FieldDescriptor, schema *huma.Schema) any {
+	switch {
+	case field.HasPresence() || field.IsList() || personal.Is(field):
+		return nil
+	case field.Kind() == protoreflect.EnumKind:
+		if word := codec.WordOf(field.Enum(), 0); word != listing.Unspecified {
+			return word
+		}
+	case schema.Type == huma.TypeBoolean:
+		return false
+	case schema.Type == huma.TypeInteger || schema.Type == huma.TypeNumber:
+		return 0
+	case schema.Format == "int64":
+		return "0"
+	}
+
+	return nil
 }
 
 // elementSchema returns the schema of a single value of a field.

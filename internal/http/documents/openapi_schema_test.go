@@ -7,6 +7,10 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/typepb"
 )
 
 func TestBoundsOfIntegers(t *testing.T) {
@@ -23,6 +27,25 @@ func TestBoundsOfIntegers(t *testing.T) {
 			addConstraints(&got, &rules)
 
 			require.Equal(t, want, got)
+		})
+	}
+}
+
+func TestZeroValuesOfFields(t *testing.T) {
+	field := func(message protoreflect.ProtoMessage, name protoreflect.Name) protoreflect.FieldDescriptor {
+		return message.ProtoReflect().Descriptor().Fields().ByName(name)
+	}
+	for descriptor, want := range map[protoreflect.FieldDescriptor]any{
+		field(&typepb.Field{}, "number"):                       0,
+		field(&typepb.Field{}, "packed"):                       false,
+		field(&typepb.Field{}, "cardinality"):                  "unknown",
+		field(&durationpb.Duration{}, "seconds"):               "0",
+		field(&typepb.Field{}, "name"):                         nil,
+		field(&descriptorpb.FieldDescriptorProto{}, "number"):  nil, // optional
+		field(&descriptorpb.SourceCodeInfo_Location{}, "path"): nil, // repeated
+	} {
+		t.Run(string(descriptor.FullName()), func(t *testing.T) {
+			require.Equal(t, want, new(Builder).fieldSchema(descriptor, received).Extensions["x-zero-value"])
 		})
 	}
 }

@@ -188,6 +188,7 @@ func attemptOf(outcome wire.Outcome, events []api.EventRef) api.Attempt {
 		Replayed:      outcome.Replayed,
 		Uncompared:    outcome.Uncompared,
 		Version:       int64(outcome.Version),
+		Offset:        outcome.CommandOffset,
 		RecordedTime:  api.FormatTime(outcome.RecordedTime),
 		Principal:     outcome.Principal,
 		CorrelationID: outcome.CorrelationID,
