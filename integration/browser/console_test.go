@@ -270,7 +270,7 @@ func TestDailyWork(t *testing.T) {
 	b.until(`document.activeElement.id === "find"`)
 	value[string](b, `document.activeElement.value = ""`) // this way of typing enters the slash, too, unlike a keyboard
 	b.do(chromedp.SendKeys(chromedp.CSS("#find"), "o-1\r"), chromedp.WaitVisible(chromedp.CSS(".summary")))
-	b.until(`document.querySelector(".summary").innerText.includes("It is placed since")`)
+	b.until(`document.querySelector(".summary").innerText.includes("Its status has been placed since")`)
 
 	// A new event appears even while a link has the focus, and the link keeps the focus.
 	b.do(chromedp.Focus(chromedp.CSS("#event-1")))

@@ -33,6 +33,8 @@ type aggregate struct {
 	HasList bool
 	Filters []filter
 	Facets  []string
+
+	catalog *catalog
 }
 
 // customQuery is a query that the application adds to the API.
@@ -40,6 +42,8 @@ type customQuery struct {
 	// Name is its path below /v1/.
 	Name, Summary string
 	Params        []filter
+	// ReturnsMap is true if the names in the response's object are data, rather than the fields of a struct.
+	ReturnsMap bool
 }
 
 // filter is a parameter that selects rows of a list.
@@ -73,7 +77,7 @@ type command struct {
 	Example              json.RawMessage
 }
 
-// schema is the part of JSON Schema that the document uses for commands.
+// schema is the part of JSON Schema that the console uses.
 type schema struct {
 	Ref                  string `json:"$ref"`
 	Type, Format         string
@@ -84,6 +88,10 @@ type schema struct {
 	MinLength, MaxLength *int
 	MinItems, MaxItems   *int
 	Minimum, Maximum     *float64
+	AllOf                []*schema
+	AdditionalProperties *schema
+	// ZeroValue is the value that a field has if a response omits it. It is nil if the field is then unset.
+	ZeroValue json.RawMessage `json:"x-zero-value"`
 }
 
 // UnmarshalJSON implements json.Unmarshaler. In OpenAPI 3.1, a schema can also be a boolean, its type a list such as
@@ -231,11 +239,15 @@ func (o *operations) UnmarshalJSON(b []byte) error {
 type operation struct {
 	OperationID, Summary, Description string
 	Parameters                        []filter
-	RequestBody                       *struct {
-		Content map[string]struct {
-			Schema  *schema
-			Example json.RawMessage
-		}
+	RequestBody                       *messageBody
+	Responses                         map[string]messageBody // by status
+}
+
+// messageBody is the body of a request or a response, by media type.
+type messageBody struct {
+	Content map[string]struct {
+		Schema  *schema
+		Example json.RawMessage
 	}
 }
 
@@ -247,18 +259,21 @@ func (d *document) catalog() *catalog {
 		plural, ok := strings.CutSuffix(strings.TrimPrefix(path, "/v1/"), "/{id}/events")
 		if ok && ops["get"] != nil {
 			result.Aggregates = append(result.Aggregates, aggregate{
-				Name:   strings.TrimPrefix(ops["get"].OperationID, "listEventsOf_"),
-				Plural: plural,
+				Name:    strings.TrimPrefix(ops["get"].OperationID, "listEventsOf_"),
+				Plural:  plural,
+				catalog: result,
 			})
 		}
 
 		// The operation IDs of custom queries start with "own_". Queries with path parameters are left out.
 		if op := ops["get"]; op != nil && strings.HasPrefix(op.OperationID, "own_") && !strings.Contains(path, "{") {
 			params := slices.DeleteFunc(slices.Clone(op.Parameters), func(f filter) bool { return f.In != "query" })
+			response := result.resolve(op.Responses["200"].Content["application/json"].Schema)
 			result.Queries = append(result.Queries, customQuery{
-				Name:    strings.TrimPrefix(path, "/v1/"),
-				Summary: op.Summary,
-				Params:  params,
+				Name:       strings.TrimPrefix(path, "/v1/"),
+				Summary:    op.Summary,
+				Params:     params,
+				ReturnsMap: response.Type == "object" && len(response.Properties) == 0,
 			})
 		}
 	}

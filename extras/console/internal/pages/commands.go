@@ -20,9 +20,16 @@ func (c *call) outcome() error {
 
 	var result outcome
 	path := "/v1/" + agg.Plural + "/" + url.PathEscape(id) + "/commands/" + url.PathEscape(command)
-	if err := c.get(path+"?content=true", &result); err != nil {
+	query := url.Values{"content": {"true"}}
+	if offset := c.r.URL.Query().Get("offset"); offset != "" { // selects one of the attempts with this ID
+		query.Set("offset", offset)
+	}
+
+	if err := c.get(path+"?"+query.Encode(), &result); err != nil {
 		return err
 	}
+
+	result.State = agg.stateWithZeros(result.State)
 
 	return c.render("outcome", page{
 		Title:  "Command",

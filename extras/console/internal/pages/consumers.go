@@ -33,7 +33,7 @@ func (c *consumer) Health() string {
 		return "stopped"
 	case c.DeadLettered > 0:
 		return "dead-lettered"
-	case c.Unknown != "":
+	case c.Unknown != "", c.Lag == operator.Unknown:
 		return "unknown"
 	case c.Lag >= lagThreshold:
 		return "behind"

@@ -267,7 +267,7 @@ func TestAnUnknownLagIsNotShownAsZero(t *testing.T) {
 		"reads":[{"aggregate":"order","lag":-1,
 			"partitions":[{"owner":"a","lag":-1},{"partition":1,"owner":"a","lag":37}]}]}`
 	for path, shown := range map[string][]string{
-		"/console/":                        {"orders cannot be measured: no leader", "unknown waiting"},
+		"/console/":                        {"orders cannot be measured: no leader", "Waiting: unknown"},
 		"/console/consumers":               {">unknown<", "Not measured: no leader", "may lack consumers"},
 		"/console/pipeline/orders":         {">unknown<", ">37<", "Dead letters: unknown", "a view blocks it"},
 		"/console/pipeline/order/commands": {"Not measured: no broker"},

@@ -3,7 +3,6 @@ package pages
 import (
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -72,7 +71,7 @@ func (c *call) find() error {
 			})
 		}
 
-		if agg.HasList && slices.ContainsFunc(agg.Filters, func(f filter) bool { return f.Name == "q" }) {
+		if agg.HasList && agg.HasSearch() {
 			searches = append(searches, func(c *call) error {
 				list := newList(agg)
 				list.Values.Set("q", text)

@@ -26,6 +26,8 @@ type fake struct {
 	mu sync.Mutex
 	// responses are bodies by path, with the status in front if it is not 200: "403 {…}".
 	responses map[string]string
+	// schemas are further members of the schemas in the OpenAPI document.
+	schemas string
 	// requests are the received requests in order.
 	requests []request
 	// issued is the number of the last tokens. dead are access tokens that are no longer valid; ended means that no
@@ -64,6 +66,10 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		doc, _ := os.ReadFile("../../../../docs/openapi.json")
 		if more := f.responses[path]; more != "" {
 			doc = bytes.Replace(doc, []byte(`"paths": {`), []byte(`"paths": {`+more+`,`), 1)
+		}
+
+		if f.schemas != "" {
+			doc = bytes.Replace(doc, []byte(`"schemas": {`), []byte(`"schemas": {`+f.schemas+`,`), 1)
 		}
 
 		_, _ = w.Write(doc)

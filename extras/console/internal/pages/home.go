@@ -133,7 +133,7 @@ func (d *homeData) addLanes(status *pipeline) {
 			text := "No process handles the commands of some " + stats.Aggregate + " partitions"
 			d.Concerns = append(d.Concerns, concern{State: "stopped", Text: text, Link: link})
 		case "unknown":
-			text := "The commands of " + stats.Aggregate + " cannot be measured: " + stats.Unknown
+			text := withReason("The commands of "+stats.Aggregate+" cannot be measured", stats.Unknown)
 			d.Concerns = append(d.Concerns, concern{State: "unknown", Text: text, Link: link})
 		case "behind":
 			text := groupDigits(fmt.Sprint(stats.Waiting)) + " commands wait for a decision on " + stats.Aggregate
@@ -167,14 +167,14 @@ func (d *homeData) addLanes(status *pipeline) {
 		case "stopped":
 			text = reader.Name + " is not running in any process"
 			if reader.Running {
-				text = reader.Name + " cannot continue: " + reader.Problem
+				text = withReason(reader.Name+" cannot continue", reader.Problem)
 			} else if reader.Problem != "" {
-				text = reader.Name + " is not running; its last problem: " + reader.Problem
+				text = withReason(reader.Name+" cannot start", reader.Problem)
 			}
 		case "dead-lettered":
 			text = reader.Name + " has " + formatCount(reader.DeadLettered, "dead letter")
 		case "unknown":
-			text = reader.Name + " cannot be measured: " + reader.Unknown
+			text = withReason(reader.Name+" cannot be measured", reader.Unknown)
 		case "behind":
 			text = reader.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(reader.Lag)) + " records"
 			if left := reader.TimeLeft(); left != "" {

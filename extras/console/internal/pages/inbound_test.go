@@ -16,7 +16,7 @@ func TestInboundTopic(t *testing.T) {
 	for path, all := range map[string][]string{
 		"/console/": {
 			"payments has 2 dead letters", "scans cannot continue: no such topic", "Topic bank.payments",
-			"1,200 waiting",
+			"Waiting: 1,200",
 		},
 		"/console/pipeline/payments": {"Dead letters: 2", "Waiting: 1,200", "/console/jobs?consumer=payments"},
 		"/console/pipeline/scans":    {"no such topic", "runbook/failed-work.md"},

@@ -26,7 +26,7 @@ type listData struct {
 
 // listResponse is the API's response. Only the first page contains a total and facets.
 type listResponse struct {
-	Items            []map[string]json.RawMessage
+	Items            []json.RawMessage
 	Total            *int64
 	More             bool
 	Bounded, Filling bool
@@ -92,6 +92,11 @@ func (d *listData) Controls(f filter) []string {
 	return append(slices.Clip(d.Values[f.Name]), "")
 }
 
+// HasSearch reports whether the list has a full-text search.
+func (a *aggregate) HasSearch() bool {
+	return slices.ContainsFunc(a.Filters, func(f filter) bool { return f.Name == "q" })
+}
+
 // Narrowed reports whether the list has a filter or a sort order other than the full-text search.
 func (d *listData) Narrowed() bool {
 	return len(d.Values) > 1 || (len(d.Values) == 1 && !d.Values.Has("q"))
@@ -106,8 +111,13 @@ func capitalize(name string) string { return strings.ToUpper(name[:1]) + name[1:
 
 // buildRows converts the items of the response to table rows.
 func (d *listData) buildRows() {
-	d.chooseColumns()
-	for _, item := range d.Items {
+	items := make([]map[string]json.RawMessage, len(d.Items))
+	for i, item := range d.Items {
+		_ = json.Unmarshal(d.Aggregate.stateWithZeros(item), &items[i]) // an item is always an object
+	}
+
+	d.chooseColumns(items)
+	for _, item := range items {
 		row := tableRow{ID: cellOf("id", item["id"]).Text}
 		for _, name := range d.Columns {
 			row.Cells = append(row.Cells, cellOf(name, item[name]))
@@ -165,9 +175,9 @@ func (c *call) list() error {
 }
 
 // chooseColumns selects the fields to show: filterable fields first, then other scalar fields, then updatedAt.
-func (d *listData) chooseColumns() {
+func (d *listData) chooseColumns(items []map[string]json.RawMessage) {
 	scalar := map[string]bool{}
-	for _, item := range d.Items {
+	for _, item := range items {
 		for name, value := range item {
 			_, isMoney := amountOf(value)
 			isPrimitive := len(value) > 0 && value[0] != '{' && value[0] != '['

@@ -3,6 +3,8 @@ package pages_test
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // Every aggregate that the API lists has a page.
@@ -86,4 +88,19 @@ func TestAnyValidDocument(t *testing.T) {
 			t.Errorf("the page lacks %s: %d %s", want, p.status, p.body)
 		}
 	}
+}
+
+func TestAListShowsZerosAndHasNoButtonWithoutAField(t *testing.T) {
+	b := newFixture(t)
+	b.api.responses["/openapi.json"] = `"/v1/bikes/{id}/events": {"get": {"operationId": "listEventsOf_bike"}},
+		"/v1/bikes": {"get": {"operationId": "list_bike", "parameters": [{"name": "dock", "in": "query"}]}}`
+	b.api.schemas = `"bike.StateAt": {"properties": {"state": {"properties":
+		{"broken": {"x-zero-value": false}, "rides": {"x-zero-value": 0}}}}}`
+	b.api.responses["/v1/bikes"] = `{"items":[{"id":"b-1","dock":"d-1","rides":2},{"id":"b-2"}]}`
+	b.login()
+
+	p := b.get("/console/lists/bike")
+	assert.Equal(t, "bike dock broken rides updatedAt b-1 d-1 false 2 – b-2 – false 0 –",
+		textOf(t, p, "<thead>", "</table>"))
+	assert.Equal(t, "Filters and order dock Filter", textOf(t, p, `action="/console/lists/bike">`, "</form>"))
 }

@@ -27,11 +27,14 @@ func (b *fixture) stream(note string) {
 			version + `,"status":"` + status + `","notes":[` + notes + `]}}`
 	}
 	b.api.responses["/v1/orders/o-1/state"] = state("2", "paid", `{"text":`+string(text)+`,"author":"user:u-1"}`)
-	b.api.responses["/v1/orders/o-1/commands"] = `{"cursor":"77","items":[
-		{"commandId":"c-8","command":"order.v1.CancelOrder","code":"permission_denied","detail":"no","version":1,"recordedTime":"2026-05-01T09:32:00Z"},
-		{"commandId":"c-7","code":"order_not_paid","detail":` + string(text) +
+	const cancel = `{"commandId":"c-8","command":"order.v1.CancelOrder","outcome":"rejected","offset":79,
+		"code":"too_late","detail":"no","version":1,"recordedTime":"2026-05-01T09:32:00Z"}`
+	b.api.responses["/v1/orders/o-1/commands"] = `{"items":[]}`
+	b.api.responses["/v1/orders/o-1/commands?limit=1&outcome=refused"] = `{"items":[` + cancel + `]}`
+	b.api.responses["/v1/orders/o-1/commands?limit=200&outcome=rejected"] = `{"cursor":"77","items":[` + cancel + `,
+		{"commandId":"c-7","outcome":"rejected","offset":78,"code":"order_not_paid","detail":` + string(text) +
 		`,"version":1,"recordedTime":"2026-05-01T09:31:00Z"},
-		{"commandId":"c-9","code":"order_not_paid","detail":` + string(text) +
+		{"commandId":"c-9","outcome":"rejected","offset":77,"code":"order_not_paid","detail":` + string(text) +
 		`,"version":1,"recordedTime":"2026-05-01T09:30:00Z"}]}`
 	b.api.responses["/v1/orders/o-1/preview"] = `{"items":[{"command":"ship","accepted":true},{"command":"pay","code":"order_already_paid","detail":` + string(text) + `}]}`
 	b.api.responses["/v1/orders/o-1/state?version=1"] = state("1", "placed", "")
@@ -107,7 +110,7 @@ func TestAStreamShowsWhatAnEventChanged(t *testing.T) {
 	for _, want := range []string{
 		"OrderPlaced", `<tr class="d1 first`, "ring twice", "2026-05-01 10:00:00",
 		`/console/outcomes/order/o-1?command=c%2f2`,
-		"rejected: order_not_paid · 2 times, the last", "CancelOrder: permission_denied", "?refused=77",
+		"rejected: order_not_paid · 2 times, last at", "CancelOrder: too_late", "?refused=77",
 	} {
 		if !strings.Contains(p.body, want) {
 			t.Errorf("there is no %s in\n%s", want, p.body)
@@ -126,7 +129,7 @@ func TestAStreamShowsWhatAnEventChanged(t *testing.T) {
 
 	b.get("/console/streams/order/o-1?refused=77")
 	if requests := b.api.paths(); !slices.ContainsFunc(requests, func(r request) bool {
-		return r.path == "/v1/orders/o-1/commands?cursor=77&limit=200&outcome=refused"
+		return r.path == "/v1/orders/o-1/commands?cursor=77&limit=200&outcome=rejected"
 	}) {
 		t.Errorf("earlier rejections: the API received %v", requests)
 	}
@@ -141,8 +144,9 @@ func TestAStreamBeginsWithASentence(t *testing.T) {
 	_, sentence, _ := strings.Cut(b.get("/console/streams/order/o-1").body, `<p class="summary">`)
 	sentence, _, _ = strings.Cut(sentence, "</p>")
 	sentence = regexp.MustCompile("<[^>]*>").ReplaceAllString(sentence, "")
-	if want := "It is paid since 2026-05-01 10:00:00, because of OrderPaid by user:ada. The last rejected command " +
-		"was CancelOrder, at 2026-05-01 09:32:00: no"; sentence != want {
+	want := "Its status has been paid since 2026-05-01 10:00:00, when the event OrderPaid happened. " +
+		"The command was sent by user:ada. The last rejected command was CancelOrder, at 2026-05-01 09:32:00: “no”"
+	if sentence != want {
 		t.Errorf("%s\nwant %s", sentence, want)
 	}
 }
@@ -234,12 +238,14 @@ func TestNewEventsAppear(t *testing.T) {
 		t.Errorf("nothing is new: %d", status)
 	}
 
-	b.api.responses["/v1/orders/o-1/commands?limit=1&outcome=refused"] = `{"items":[{"commandId":"c-new"}]}`
+	const lastRejection = "/v1/orders/o-1/commands?limit=1&outcome=refused"
+	unchanged := b.api.responses[lastRejection]
+	b.api.responses[lastRejection] = `{"items":[{"commandId":"c-8","offset":80}]}`
 	if status := again(); status != 200 {
 		t.Errorf("after another rejection: %d", status)
 	}
 
-	delete(b.api.responses, "/v1/orders/o-1/commands?limit=1&outcome=refused")
+	b.api.responses[lastRejection] = unchanged
 	b.api.responses["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[{"sequence":3}]}`
 	if status := again(); status != 200 {
 		t.Errorf("after another event: %d", status)
@@ -461,9 +467,9 @@ func TestPipeline(t *testing.T) {
 			`href="/console/pipeline/purchases"`, `href="/console/queries/sales/daily"`,
 			`href="/console/lists/order"`, `data-live="2"`, "12,000 behind",
 			"billing cannot continue: the topic public.orders does not exist",
-			"audit is not running; its last problem: it lacks a committed offset",
+			"audit cannot start: it lacks a committed offset",
 		},
-		"/console/pipeline/audit": {"Its last problem: it lacks a committed offset."},
+		"/console/pipeline/audit": {"It cannot start: it lacks a committed offset."},
 		"/console/pipeline/orders": {
 			"processes 4,000/s, so it will catch up in 3.0 s",
 			`action="/console/pipeline/orders/rebuild"`,

@@ -1,10 +1,10 @@
 package pages
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"html/template"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -20,6 +20,13 @@ type queryData struct {
 	customQuery
 	Problem *problem // set if the value of a parameter is invalid
 	Values  url.Values
+	Results []*queryResult
+}
+
+// queryResult is a table that shows a query's response, or a part of it.
+type queryResult struct {
+	// Title is the name of the member that the table shows. It is empty if the page needs no heading for the table.
+	Title string
 	table
 	// Charts show the numeric columns. There are charts only if each row has a date or a unique name.
 	Charts []chart
@@ -31,8 +38,7 @@ type chart struct {
 	Image template.HTML
 }
 
-// query runs a custom query. If the response contains a list, the page shows the list as a table, and also as charts if
-// each row has a date or a name. Any other response is shown as a single row.
+// query runs a custom query, and shows its response as tables and charts.
 func (c *call) query() error {
 	known, err := c.loadCatalog()
 	if err != nil {
@@ -51,7 +57,7 @@ func (c *call) query() error {
 		}
 	}
 
-	var response map[string]json.RawMessage
+	var response []byte
 	err = c.get(strings.TrimSuffix("/v1/"+data.Name+"?"+data.Values.Encode(), "?"), &response)
 	result := page{Title: data.Name, Active: "home", Data: data}
 	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
@@ -61,46 +67,112 @@ func (c *call) query() error {
 		return err
 	}
 
-	data.setResponse(response)
+	data.Results = resultsOf(bytes.TrimSpace(response), data.ReturnsMap)
 	return c.render("query", result)
 }
 
-// setResponse builds the table and the charts from the query's response.
-func (d *queryData) setResponse(response map[string]json.RawMessage) {
-	items := []map[string]json.RawMessage{response}
-	var raw []json.RawMessage
-	for _, value := range response {
-		var list []map[string]json.RawMessage
-		if json.Unmarshal(value, &list) == nil {
-			items, raw = list, nil
-			_ = json.Unmarshal(value, &raw) // cannot fail, because the value is a list
-		}
+// resultsOf converts any JSON value into tables. It returns none for null and for an empty value.
+func resultsOf(response json.RawMessage, isMap bool) []*queryResult {
+	items, isArray := itemsOf(response)
+	members, isObject := membersOf(response)
+	_, isMoney := amountOf(response)
+	switch {
+	case len(response) == 0, string(response) == "null", isObject && len(members) == 0:
+		return nil
+	case isArray:
+		return []*queryResult{resultOfItems(items)}
+	case isObject && isMap:
+		return []*queryResult{resultOfMap(members)}
+	case isObject && !isMoney:
+		return resultsOfStruct(members)
 	}
 
-	for _, text := range raw { // unlike a map, the raw JSON keeps the order of the members
-		if n := parseTree(text); n != nil {
-			for _, member := range n.Items {
-				if !slices.Contains(d.Columns, member.Key) {
-					d.Columns = append(d.Columns, member.Key)
-				}
+	return []*queryResult{resultOfItems([]json.RawMessage{response})}
+}
+
+// resultOfItems returns a table with one row for each item.
+func resultOfItems(items []json.RawMessage) *queryResult {
+	rows := make([][]member, len(items))
+	for i, item := range items {
+		rows[i] = columnsOf(item)
+	}
+
+	return newQueryResult(rows)
+}
+
+// resultOfMap returns a table with one row for each entry. The first column has the keys.
+func resultOfMap(entries []member) *queryResult {
+	const keyColumn = "(key)" // The parentheses distinguish it from a field of the values with the name "key".
+	rows := make([][]member, len(entries))
+	for i, entry := range entries {
+		key, _ := json.Marshal(entry.Name) // a string can always be encoded
+		rows[i] = append([]member{{Name: keyColumn, Value: key}}, columnsOf(entry.Value)...)
+	}
+
+	return newQueryResult(rows)
+}
+
+// resultsOfStruct returns a table for each field that is an array. They follow a table whose only row has the other
+// fields.
+func resultsOfStruct(fields []member) (results []*queryResult) {
+	var others []member
+	for _, field := range fields {
+		items, isArray := itemsOf(field.Value)
+		if !isArray {
+			others = append(others, field)
+			continue
+		}
+
+		result := resultOfItems(items)
+		if len(fields) > 1 {
+			result.Title = field.Name
+		}
+
+		results = append(results, result)
+	}
+
+	if len(others) == 0 {
+		return results
+	}
+
+	return slices.Insert(results, 0, newQueryResult([][]member{others}))
+}
+
+// columnsOf returns the members of an object. Any other value, and an amount of money, is the single column "value".
+func columnsOf(value json.RawMessage) []member {
+	members, isObject := membersOf(value)
+	if _, isMoney := amountOf(value); isMoney || !isObject {
+		return []member{{Name: "value", Value: value}}
+	}
+
+	return members
+}
+
+// newQueryResult builds a table and its charts. The rows need not have the same columns.
+func newQueryResult(rows [][]member) *queryResult {
+	result := &queryResult{}
+	items := make([]map[string]json.RawMessage, len(rows))
+	for i, row := range rows {
+		items[i] = map[string]json.RawMessage{}
+		for _, column := range row {
+			items[i][column.Name] = column.Value
+			if !slices.Contains(result.Columns, column.Name) {
+				result.Columns = append(result.Columns, column.Name)
 			}
 		}
 	}
 
-	if raw == nil {
-		d.Columns = slices.Sorted(maps.Keys(response))
-	}
-
 	for _, item := range items {
-		var row []cell
-		for _, name := range d.Columns {
-			row = append(row, cellOf(name, item[name]))
+		var row tableRow
+		for _, name := range result.Columns {
+			row.Cells = append(row.Cells, cellOf(name, item[name]))
 		}
 
-		d.Rows = append(d.Rows, tableRow{Cells: row})
+		result.Rows = append(result.Rows, row)
 	}
 
-	d.addCharts(items)
+	result.addCharts(items)
+	return result
 }
 
 // maxBars is the maximum number of columns or bars in a chart.
@@ -108,7 +180,7 @@ const maxBars = 62
 
 // addCharts adds one chart for each numeric column. A column of amounts gets one chart for each currency. The labels
 // come from the first column that contains only dates or only unique names. Without such a column, there are no charts.
-func (d *queryData) addCharts(items []map[string]json.RawMessage) {
+func (d *queryResult) addCharts(items []map[string]json.RawMessage) {
 	for column := range d.Columns {
 		days := make([]time.Time, len(items))
 		names := map[string]bool{}
@@ -157,7 +229,7 @@ func (d *queryData) addCharts(items []map[string]json.RawMessage) {
 }
 
 // eachSeries calls visit with the numbers of each column, except for the column with the index labelColumn.
-func (d *queryData) eachSeries(
+func (d *queryResult) eachSeries(
 	items []map[string]json.RawMessage,
 	labelColumn int,
 	visit func(title string, values []float64),
@@ -171,6 +243,7 @@ func (d *queryData) eachSeries(
 				title, text = name+", "+m.Currency, m.Amount
 			}
 
+			// Protobuf's JSON quotes 64-bit integers, but a quoted number can also be an ID, so it gets no chart.
 			number, err := strconv.ParseFloat(text, 64)
 			if column == labelColumn || err != nil {
 				continue

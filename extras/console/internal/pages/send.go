@@ -123,6 +123,12 @@ func (c *call) send() error {
 		return err
 	}
 
+	if data.Outcome != nil {
+		data.Outcome.State = data.Aggregate.stateWithZeros(data.Outcome.State)
+	} else {
+		data.Problem.State = data.Aggregate.stateWithZeros(data.Problem.State)
+	}
+
 	status := http.StatusOK
 	switch result := data.Outcome; {
 	case result == nil:

@@ -110,17 +110,8 @@ type summary struct {
 	Since *streamEvent
 	// Longer is true if the search ended after maxStatusLookback versions, so the status may be older than Since.
 	Longer bool
-	// Rejected is the last rejected command.
+	// Rejected is the last command that was rejected because of the state, or nil.
 	Rejected *streamRejection
-}
-
-// streamRejection is a command that was rejected when the stream was at Version.
-type streamRejection struct {
-	CommandID, Command, Code, Detail, Principal string
-	Version                                     int64
-	RecordedTime                                time.Time
-	// Times is how many commands in a row were rejected for the same reason.
-	Times int
 }
 
 // previews are the outcomes that commands would have now.
@@ -131,7 +122,8 @@ func (p previews) WithAccepted(accepted bool) previews {
 	return slices.DeleteFunc(slices.Clone(p), func(v api.Preview) bool { return v.Accepted != accepted })
 }
 
-// RejectedAfter returns the commands that were rejected after an event, the oldest first.
+// RejectedAfter returns the commands that were rejected after an event, the oldest first. Version 0 selects those
+// before the first event.
 func (d *streamData) RejectedAfter(version int64) []streamRejection { return d.rejected[version] }
 
 // Earlier returns a version on the previous page of events, or 0 if this is the first page.
@@ -232,6 +224,7 @@ func (c *call) stream() error {
 		return err
 	}
 
+	latest.State = agg.stateWithZeros(latest.State)
 	data.Latest = latest.Version
 	data.LatestAt = latest.RecordedAt
 	data.Stale = header.Get("Cqrs-Stale")
@@ -246,17 +239,10 @@ func (c *call) stream() error {
 
 	var before stateAt // the state that the chosen state is compared with
 	var events struct{ Items []streamEvent }
-	var rejections struct {
-		Items  []streamRejection
-		Cursor string
-	}
-	loadRejections := func(c *call) error {
-		query := url.Values{"outcome": {"refused"}, "limit": {"200"}}
-		if cursor := c.r.URL.Query().Get("refused"); cursor != "" {
-			query.Set("cursor", cursor)
-		}
-
-		return ignoreRejection(c.get(path+"/commands?"+query.Encode(), &rejections))
+	var rejections rejectionPage
+	loadRejections := func(c *call) (err error) {
+		rejections, err = c.loadRejections(path, c.r.URL.Query().Get("refused"))
+		return err
 	}
 	loadEvents := func(c *call) error {
 		return c.get(fmt.Sprintf("%s/events?after=%d&limit=%d", path, data.From-1, eventsPerPage), &events)
@@ -287,14 +273,14 @@ func (c *call) stream() error {
 		return err
 	}
 
-	data.rejected = groupByVersion(rejections.Items)
 	data.RejectedCursor = rejections.Cursor
-	if len(rejections.Items) > 0 && c.r.URL.Query().Get("refused") == "" {
-		data.Now.Rejected = &rejections.Items[0]
+	if c.r.URL.Query().Get("refused") == "" {
+		data.Now.Rejected = rejections.lastDecided()
 	}
 
 	data.Deadlines = pendingDeadlines(data.Work.Deadlines, latest.State)
 	data.setEvents(events.Items)
+	data.setRejections(rejections.Items)
 	if data.Age, err = c.ageOf(path, data.Events); err != nil {
 		return err
 	}
@@ -353,12 +339,12 @@ func (c *call) firstEvent(path string) (first streamEvent, found bool, err error
 // the "before" parameter. Long runs of unchanged items are folded unless showAll is true.
 func (d *streamData) setLines(known *catalog, before, chosen stateAt, showAll bool) {
 	if d.Event != nil {
-		d.EventData = known.addStreamLinks(plainLines(parseTree(d.Event.Data)))
+		d.EventData = known.addStreamLinks(plainLines(parseTree(known.messageWithZeros(d.Event.Type, d.Event.Data))))
 	}
 
-	state := parseTree(chosen.State).without("id", "version")
+	state := parseTree(d.Aggregate.stateWithZeros(chosen.State)).without("id", "version")
 	if d.At.IsZero() {
-		base := parseTree(before.State).without("id", "version")
+		base := parseTree(d.Aggregate.stateWithZeros(before.State)).without("id", "version")
 		d.State = diffLines(base, state, showAll)
 	} else { // no diff, because the last event is not necessarily the one that changed the state
 		d.State = plainLines(state)
@@ -383,7 +369,7 @@ func ignoreRejection(err error) error {
 func streamETag(latest int64, rejected []streamRejection, work streamWork) string {
 	last := ""
 	if len(rejected) > 0 {
-		last = rejected[0].CommandID
+		last = fmt.Sprint(rejected[0].CommandID, "@", rejected[0].Offset)
 	}
 
 	encoded, _ := json.Marshal(work) // cannot fail, because the work was decoded from JSON
@@ -422,24 +408,6 @@ func (c *call) respondIfUnchanged(agg *aggregate, id, path string) bool {
 	return true
 }
 
-// groupByVersion groups rejected commands by version, the oldest first. It merges consecutive rejections of the same
-// command type for the same reason.
-func groupByVersion(latestFirst []streamRejection) map[int64][]streamRejection {
-	out := map[int64][]streamRejection{}
-	for _, rejection := range slices.Backward(latestFirst) {
-		group := out[rejection.Version]
-		if n := len(group); n > 0 && group[n-1].Command == rejection.Command && group[n-1].Code == rejection.Code {
-			rejection.Times = group[n-1].Times
-			group = group[:n-1]
-		}
-
-		rejection.Times++
-		out[rejection.Version] = append(group, rejection)
-	}
-
-	return out
-}
-
 // previews returns the outcomes that the commands would have now. If the API rejects the request, the result is empty
 // and the page offers all commands.
 func (c *call) previews(path string) (previews, error) {
@@ -465,6 +433,8 @@ func (c *call) summarize(data *streamData, path string, latest stateAt) error {
 		if err := c.get(fmt.Sprintf("%s/state?version=%d", path, firstVersion-1), &previous); err != nil {
 			return err
 		}
+
+		previous.State = data.Aggregate.stateWithZeros(previous.State)
 		if previous.Status() != data.Now.Status {
 			break
 		}
@@ -493,6 +463,7 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 		return err
 	}
 
+	state = agg.stateWithZeros(state)
 	data.State = plainLines(parseTree(state))
 	data.Now.Status = (&stateAt{State: state}).Status()
 	const refreshSeconds = 5

@@ -137,6 +137,8 @@ type line struct {
 	At time.Time
 	// Stream is the stream that Text names, such as order/o-1. It is usually empty.
 	Stream string
+	// IsEmpty is true for an empty text, list or object.
+	IsEmpty bool
 	// Was is the previous text if Change is "changed".
 	Was string
 	// Change is "added", "removed", "changed" or empty. "folded" stands for unchanged items that are left out; Text is
@@ -202,7 +204,15 @@ func markFirst(lines []line) []line {
 }
 
 func lineOf(n *node, depth int, change string) line {
-	return line{Depth: min(depth, maxDepth), First: n.Key == "", Key: n.Key, Text: n.Text, At: n.At, Change: change}
+	return line{
+		Depth:   min(depth, maxDepth),
+		First:   n.Key == "",
+		Key:     n.Key,
+		Text:    n.Text,
+		At:      n.At,
+		IsEmpty: n.Text == "" && len(n.Items) == 0,
+		Change:  change,
+	}
 }
 
 // diffMembers compares two objects or two lists.

@@ -82,6 +82,7 @@ func parseViews() (views, error) {
 		"amount": formatAmount,
 		"count":  formatCount,
 		"device": deviceName,
+		"brief":  briefReason,
 		"dict":   dict,
 	}
 	shared := []string{"templates/layout.html", "templates/parts.html", "templates/jobparts.html"}
