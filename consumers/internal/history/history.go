@@ -45,7 +45,7 @@ func Projection() readmodel.Projection {
 func (Model) Name() string { return "history" }
 
 // SchemaVersion returns the version of the tables' layout. Raising it causes a rebuild.
-func (Model) SchemaVersion() int { return 7 }
+func (Model) SchemaVersion() int { return 8 }
 
 // Migrations returns the migrations that create the tables.
 func (Model) Migrations() fs.FS {

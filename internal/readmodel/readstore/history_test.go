@@ -121,6 +121,29 @@ func TestVariantThatDecided(t *testing.T) {
 	}
 }
 
+// The assignment of another stream names a unit that the readers of the transaction's target may not know.
+func TestOutcomeOfATransactionHasOnlyTheVariantOfItsTarget(t *testing.T) {
+	s, pool := side(t)
+	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
+	ofTarget, o := s.Decide("order", "o1", place("zoe", "1.00"), day(0), day(0))
+	ofOther, _ := s.Decide("order", "o2", place("ada", "1.00"), day(0), day(0))
+	events := append(ofTarget, ofOther...)
+	for i, variant := range []string{"shipping=v2@zoe", "shipping=v1@ada"} {
+		events[i].Variant = variant
+		events[i].Boundary = "shop"
+		events[i].Transaction = event.Transaction{Type: "order.v1.Split", Aggregate: "order", Stream: "o1"}
+		events[i].CausationID = o.CommandID
+		events[i].Partition = events[0].Partition
+		events[i].CommandOffset = events[0].CommandOffset
+	}
+
+	s.Apply("history", events...)
+	got, err := h.Outcome(t.Context(), "order", "o1", attemptOf(o.CommandID), "")
+	if err != nil || len(got.Events) != 2 || got.Variant != "shipping=v2@zoe" {
+		t.Errorf("got %+v, %v; want two events and the variant of zoe", got, err)
+	}
+}
+
 // What happened before a stream was created makes no state. A stream that no event creates begins with the earliest
 // one.
 func TestStateBeforeTheFirstEvent(t *testing.T) {

@@ -99,7 +99,10 @@ SELECT subject_aggregate, subject_stream, causation_id, 1::smallint, NULL, NULL,
                  WHERE (s.aggregate, s.stream, s.tenant) = (t.subject_aggregate, t.subject_stream, t.tenant) AND s.event_offset < min(t.event_offset)), 0),
        jsonb_agg(jsonb_build_object('type', type, 'sequence', version, 'aggregate', aggregate, 'stream', stream) ORDER BY event_offset),
        boundary || '/' || partition || '@' || command_offset, false, min(correlation_id),
-       min(principal), max(recorded_time), partition, command_offset, min(variant), min(transaction), min(origin), false, tenant, boundary
+       min(principal), max(recorded_time), partition, command_offset,
+       -- The other streams can have their own assignments, whose units the readers of this stream must not see.
+       min(variant) FILTER (WHERE (aggregate, stream) = (subject_aggregate, subject_stream)),
+       min(transaction), min(origin), false, tenant, boundary
 FROM events t
 WHERE transaction IS NOT NULL
 GROUP BY subject_aggregate, subject_stream, tenant, boundary, causation_id, partition, command_offset;
