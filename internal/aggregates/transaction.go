@@ -33,9 +33,9 @@ type Tx struct {
 	// Load returns a stream as it was before the transaction. The state is not modified. An error fails the
 	// transaction.
 	Load func(t *Type, id event.StreamID) (Snapshot, error)
-	// Variants maps an aggregate type to the name of the variant that decides its commands. Other types use their
-	// default variant.
-	Variants map[string]string
+	// VariantOf returns the name of the variant that decides the commands of a stream, which has been loaded before.
+	// If VariantOf is nil or returns "", the default variant decides.
+	VariantOf func(t *Type, id event.StreamID) string
 	// Personal is true if the boundary has personal fields. The errors of an invalid step then quote no values.
 	Personal bool
 
@@ -91,7 +91,7 @@ func (tx *Tx) Run(body any) error {
 		return RejectDeleted(target.Type.Name, target.ID)
 	}
 
-	err = tx.variant(target.Type).Transact(tx, body)
+	err = tx.variant(target).Transact(tx, body)
 	if tx.failed != nil {
 		return tx.failed
 	}
@@ -99,13 +99,15 @@ func (tx *Tx) Run(body any) error {
 	return err
 }
 
-// variant returns the variant that decides the commands of an aggregate type in this transaction.
-func (tx *Tx) variant(t *Type) Variant {
-	if v, ok := t.Variant(tx.Variants[t.Name]); ok {
-		return v
+// variant returns the variant that decides the commands of a stream in this transaction.
+func (tx *Tx) variant(stream *TxStream) Variant {
+	if tx.VariantOf != nil {
+		if v, ok := stream.Type.Variant(tx.VariantOf(stream.Type, stream.ID)); ok {
+			return v
+		}
 	}
 
-	return t.Funcs.Variants[0]
+	return stream.Type.Funcs.Variants[0]
 }
 
 // Fail makes the transaction fail regardless of what its handler returns. If Fail is called more than once, it keeps
@@ -191,7 +193,7 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 	}
 
 	stream.Commanded = true
-	bodies, err := tx.variant(stream.Type).Decide(step, body, stream.State)
+	bodies, err := tx.variant(stream).Decide(step, body, stream.State)
 	switch rejection, rejected := errors.AsType[*event.Rejection](err); {
 	case err != nil && !rejected:
 		return nil, tx.Fail(fmt.Errorf("the step %s: %w", step.Type, err))

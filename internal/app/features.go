@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/security/authn"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // preflight returns the mistakes that the features find without a server.
@@ -73,6 +74,7 @@ type features struct {
 
 	verifiers      []authn.Verifier
 	vault          program.Vault
+	experiments    producerserver.Experiments
 	schemaRegistry *serde.Client
 	sinks          map[string]consumerserver.Sink
 	models         []readstore.Model
@@ -108,6 +110,7 @@ func (f *features) add(extension program.Extension) {
 		f.vault = extension.Vault
 	}
 
+	f.experiments = cmp.Or(extension.Experiments, f.experiments)
 	f.schemaRegistry = cmp.Or(extension.SchemaRegistry, f.schemaRegistry)
 	maps.Copy(f.sinks, extension.Sinks)
 	f.models = append(f.models, extension.Models...)

@@ -87,10 +87,11 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	// 5. The roles "command", "project" and "react".
 	if env.Has(config.RoleCommand) {
 		role := producerserver.Config{
-			Logs:     prog.Logs,
-			Topics:   verified.topics,
-			TopicIDs: verified.topicIDs,
-			Vault:    features.vault,
+			Logs:        prog.Logs,
+			Topics:      verified.topics,
+			TopicIDs:    verified.topicIDs,
+			Vault:       features.vault,
+			Experiments: features.experiments,
 		}
 		if err := retryStep(ctx, env, func() error { return startProcessor(ctx, env, role) }); err != nil {
 			return nil, err

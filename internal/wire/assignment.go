@@ -1,6 +1,10 @@
 package wire
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
 
 // MaxAssignment is the maximum length of the text form of an [Assignment], in bytes.
 const MaxAssignment = 320
@@ -36,4 +40,15 @@ func ParseAssignment(s string) (a Assignment, ok bool) {
 	a.Experiment, a.Variant, ok = strings.Cut(s, "=")
 	a.Variant, a.Unit, _ = strings.Cut(a.Variant, "@")
 	return a, ok && a.Experiment != "" && a.Variant != ""
+}
+
+// StreamAssignment returns the text form of the assignment that an event gives to its stream, or "" if it gives none.
+// A transaction gives its assignment only to its target, because its other streams can belong to other units or
+// aggregate types.
+func StreamAssignment(e *event.Envelope) string {
+	if e.Variant == "" || e.Target() != e.Address() {
+		return ""
+	}
+
+	return e.Variant
 }

@@ -54,7 +54,7 @@ func newProcessorMetrics(repairs *prometheus.CounterVec) *processorMetrics {
 		panics: metrics.NewCounter("cqrsflow_decider_panics_total",
 			"Panics in an aggregate's functions.", "aggregate"),
 		variants: metrics.NewCounter("cqrsflow_command_variants_total",
-			"Commands that name a variant, by result: used, unsigned, unknown or failed. "+
+			"Commands that are assigned to a variant, by result: used, unsigned, unknown or failed. "+
 				"In the last three cases, the default variant has decided.", "aggregate", "result"),
 		denials: metrics.NewCounter("cqrsflow_command_denials_total",
 			"Commands that were denied. The process logs the principal and the policy.", "aggregate", "code"),

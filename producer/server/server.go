@@ -30,7 +30,12 @@ type Config struct {
 	TopicIDs map[string][16]byte
 	// Vault encrypts personal fields. It is nil in a program without personal data.
 	Vault personal.Vault
+	// Experiments determines which streams keep their variants. It is nil in a program without experiments.
+	Experiments Experiments
 }
+
+// Experiments reports the state of the application's experiments to the processor.
+type Experiments = processor.Experiments
 
 // Start starts the role "command". If a server is unavailable, nothing has been started, and Start can be called again.
 func Start(ctx context.Context, env *process.Env, role Config) error {
@@ -105,6 +110,7 @@ func processorConfig(ctx context.Context, env *process.Env, role Config) (proces
 		Trusted:         trusted,
 		Reject:          settings.Reject,
 		Cipher:          role.Vault,
+		Experiments:     role.Experiments,
 		SignatureValid:  env.SignatureValidity(),
 		Format:          format,
 		Clock:           env.Clock,

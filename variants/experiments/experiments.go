@@ -73,13 +73,39 @@ func projection(exposedTypes []*aggregates.Type) readmodel.Projection {
 	return results.Projection(aggregate, others...)
 }
 
-// open declares the read model of experiments, if the process has the role "api".
+// open creates the follower of the experiments for the roles that need it: "api" assigns variants to commands, and
+// "command" lets streams keep their variants.
 func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
-	if !env.Has(config.RoleAPI) {
+	if !env.Has(config.RoleAPI) && !env.Has(config.RoleCommand) {
 		return program.Extension{}, nil
 	}
 
-	return program.Extension{Models: []readstore.Model{readModel(prog)}, Serve: serve}, nil
+	follower, err := assignments.New(assignments.Config{
+		Kafka:      env.Kafka,
+		Prefix:     env.Settings.General.Prefix,
+		Experiment: aggregate,
+		Types:      aggregates.ByName(prog.Types),
+		Logger:     env.Log,
+	})
+	if err != nil {
+		return program.Extension{}, err
+	}
+
+	extension := program.Extension{Experiments: follower}
+	// The process becomes ready only after it has read the experiments, so that a restart changes no unit's variant.
+	extension.Connect = func(context.Context) (notes []string, err error) {
+		env.Group.Go(lifecycle.Last, "experiments", follower.Run)
+		env.Ops.Register("experiments", follower.Ready)
+		return nil, nil
+	}
+	if env.Has(config.RoleAPI) {
+		extension.Models = []readstore.Model{readModel(prog)}
+		extension.Serve = func(_ context.Context, services *program.Services) (program.Served, error) {
+			return serve(services, follower), nil
+		}
+	}
+
+	return extension, nil
 }
 
 // readModel returns the projection of experiments, as queries see it.
@@ -87,22 +113,8 @@ func readModel(prog *program.Program) readstore.Model {
 	return readstore.Model{Name: results.Name, Aggregates: projection(prog.Open()).Aggregates}
 }
 
-// serve adds experiments to the API. The API becomes ready only after it has read the running experiments, so that a
-// restart does not change the variant of any unit.
-func serve(_ context.Context, services *program.Services) (program.Served, error) {
-	follower, err := assignments.New(assignments.Config{
-		Kafka:      services.Kafka,
-		Prefix:     services.Settings.General.Prefix,
-		Experiment: aggregate,
-		Types:      aggregates.ByName(services.Program.Types),
-		Logger:     services.Log,
-	})
-	if err != nil {
-		return program.Served{}, err
-	}
-
-	services.Group.Go(lifecycle.Last, "experiments", follower.Run)
-	services.Ops.Register("experiments", follower.Ready)
+// serve adds experiments to the API, and stops them at their planned ends.
+func serve(services *program.Services, follower *assignments.Follower) program.Served {
 	exposedTypes := services.Program.Open()
 	reader := results.NewReader(services.Consumers.Store.Pool())
 	var added apiserver.Extensions
@@ -118,7 +130,7 @@ func serve(_ context.Context, services *program.Services) (program.Served, error
 	services.GoWhenReady("planned ends of experiments", func(ctx context.Context) {
 		endExperiments(ctx, services, follower)
 	})
-	return program.Served{API: added}, nil
+	return program.Served{API: added}
 }
 
 // assigner is the api.Assigner of the running experiments.

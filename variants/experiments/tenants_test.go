@@ -1,7 +1,6 @@
 package experiments_test
 
 import (
-	"context"
 	"encoding/json"
 	"log/slog"
 	"net/http"
@@ -40,14 +39,7 @@ func runWithTenants(t *testing.T) *cqrsflow.App {
 		embedded.Config{Kafka: freePort}.Part())
 	require.NoError(t, err)
 
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- app.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		assert.NoError(t, <-ended)
-	})
-	require.NoError(t, app.Ready(t.Context()))
+	runUntilCleanup(t, app)
 	return app
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/security/authn"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // Extension is what a feature adds to one process. Feature.Open returns it. The zero value adds nothing.
@@ -24,6 +25,8 @@ type Extension struct {
 	Verifier authn.Verifier
 	// Vault encrypts, decrypts and erases personal fields. It is not used before Connect has succeeded.
 	Vault Vault
+	// Experiments tells the role "command" which streams keep their variants.
+	Experiments producerserver.Experiments
 	// SchemaRegistry has the schemas of foreign topics.
 	SchemaRegistry *serde.Client
 	// Sinks contains the stores of those of Feature.Consumers that write elsewhere than to their tables, by name.

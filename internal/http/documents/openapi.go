@@ -193,7 +193,7 @@ var (
 		"The tenant on whose behalf a service acts. The tenant of any other caller comes from the login.")
 	unitParam = header(api.UnitHeader,
 		"The customer that the command is for, if its body does not name one. Experiments whose unit is the "+
-			"customer need it.")
+			"customer use it if the stream has no variant yet.")
 )
 
 // addOperation adds an operation. problems are the codes that it can return in addition to the codes of all operations.

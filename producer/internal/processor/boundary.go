@@ -53,12 +53,14 @@ type txLoader struct {
 	mu sync.Mutex
 	// part is nil after close.
 	part *partition
-	// streams are in the order of aggregates.Tx.Streams. err is a failure of the store.
+	// streams are in the order of aggregates.Tx.Streams. err is a failure of the store, or a needsTrialError.
 	streams []*loadedStream
 	err     error
 	tenant  string
 	// logUnreadable is the method of the commandHandler.
 	logUnreadable func(event.Address, error)
+	// variants has the variants of the streams.
+	variants txVariants
 }
 
 // load implements aggregates.Tx.Load.
@@ -73,6 +75,10 @@ func (x *txLoader) load(typ *aggregates.Type, id event.StreamID) (aggregates.Sna
 	if isUnreadable(err) {
 		x.logUnreadable(typ.At(x.tenant, id), err)
 		return aggregates.Snapshot{}, rejectUnreadable(fmt.Sprintf("the stream %s/%s", typ.Name, id), err)
+	}
+
+	if err == nil {
+		err = x.variants.add(id, stream)
 	}
 
 	x.err = err
@@ -94,9 +100,10 @@ func (x *txLoader) close() {
 // decideTransaction decides a command that can change several streams, and adds its events to h.scratch.decision.
 func (h *commandHandler) decideTransaction(part *partition, att *attempt) (err error) {
 	loader := &txLoader{part: part, tenant: att.cmd.Tenant, logUnreadable: h.logUnreadable}
+	loader.variants = h.newTxVariants(att)
 	defer func() {
 		loader.close()
-		// A failure of the store takes precedence over a panic. After a failed load, the handler continues with an
+		// The error of a load takes precedence over a panic. After a failed load, the handler continues with an
 		// empty state, which may have caused the panic.
 		if loader.err != nil {
 			_ = recover()
@@ -108,7 +115,7 @@ func (h *commandHandler) decideTransaction(part *partition, att *attempt) (err e
 	if att.trial == "" {
 		err = tx.Run(body)
 	} else {
-		tx.Variants = map[string]string{att.cmd.Aggregate: att.trial}
+		tx.VariantOf = loader.variants.variantOf
 		_, err = h.trials.decide(att.cmd, att.trial, func() ([]any, error) { return nil, tx.Run(body) })
 	}
 
@@ -137,6 +144,7 @@ func (h *commandHandler) decideTransaction(part *partition, att *attempt) (err e
 			changed = append(changed, stream)
 			index := result.change(loader.streams[i])
 			result.changes[index].after.State = stream.State
+			result.changes[index].assignment = loader.variants.assignmentOf(stream.Type, stream.ID)
 			// All events get the same recorded time, which must not be before the last event of any stream.
 			att.cmd.RecordedTime = latest(att.cmd.RecordedTime, stream.RecordedTime)
 		}

@@ -118,6 +118,8 @@ type Config struct {
 	// HasLiveKeys reports whether the events before that of a new key have unerased data of the key's subject in the
 	// key's stream. It is required if LostErasures or FindErasures is set.
 	HasLiveKeys func(context.Context, *personal.Key) (bool, error)
+	// Experiments determines which streams keep their variants. If nil, only a command's header selects a variant.
+	Experiments Experiments
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
 	// Isolated, if set, suspends the workers while this process is cut off from a server. They leave the group then.
@@ -152,8 +154,9 @@ type Hooks struct {
 	CausedRejected func(aggregate, code string)
 	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
 	Denied func(Denial)
-	// Variant is called when a command that names a variant is decided. The result is "used" if that variant decided.
-	// If the default variant decided instead, the result is the reason: "unsigned", "unknown" or "failed".
+	// Variant is called when a command with an assignment, from its header or its stream, is decided. The result is
+	// "used" if the assigned variant decided. If the default variant decided instead, the result is the reason:
+	// "unsigned", "unknown" or "failed".
 	Variant func(aggregate, result string)
 	// Repaired is called when the missing records of a torn transaction have been appended to a partition again.
 	Repaired func(aggregate string)

@@ -1,6 +1,7 @@
 package processor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -20,9 +21,12 @@ type attempt struct {
 	// transaction reports whether the command spans several streams. This is unrelated to Kafka transactions.
 	transaction bool
 	variant     aggregates.Variant
-	// recordedVariant is the value for the Variant field of the events. trial is the name of the deciding variant, or
-	// empty if the default variant decides. Any other variant runs as a trial: in a separate goroutine, with a timeout.
+	// recordedVariant is the assignment for the Variant field of the outcome and the events. trial is the name of the
+	// deciding variant, or empty if the default variant decides. Any other variant runs as a trial: in a separate
+	// goroutine, with a timeout.
 	recordedVariant, trial string
+	// onlyDefault is set after a trial has failed. The default variants then also decide all steps of a transaction.
+	onlyDefault bool
 }
 
 // returnsStateOf reports whether the command's outcome includes the state of a stream that the command changes.
@@ -54,7 +58,12 @@ type decision struct {
 }
 
 // change is a stream before and after a decision.
-type change struct{ before, after *loadedStream }
+type change struct {
+	before, after *loadedStream
+	// assignment is the stream's sticky assignment in a transaction. It replaces attempt.recordedVariant in the
+	// stream's events.
+	assignment string
+}
 
 // reset empties the decision, but keeps its memory for the next command.
 func (d *decision) reset() {
@@ -70,7 +79,7 @@ func (d *decision) reset() {
 
 // change adds a stream that gets events, and returns its index.
 func (d *decision) change(stream *loadedStream) int {
-	d.changes = append(d.changes, change{stream, new(*stream)})
+	d.changes = append(d.changes, change{before: stream, after: new(*stream)})
 	return len(d.changes) - 1
 }
 
@@ -86,7 +95,8 @@ const (
 const bodySize = 256
 
 // decide calls the application's handlers, and leaves the decision in h.scratch.decision. It returns a rejection if the
-// handlers reject the command, panic or fail. Any other error means that the store has failed.
+// handlers reject the command, panic or fail. Any other error, except for needsTrialError, means that the store has
+// failed.
 func (h *commandHandler) decide(part *partition, att *attempt) error {
 	err := usercode.Catch(func() error { return h.decideUnprotected(part, att) })
 	if h.reportIfPanic(part, att.cmd, att.trial, err) {
@@ -201,7 +211,7 @@ func (h *commandHandler) addEvent(
 		TraceParent:   cmd.TraceParent,
 		Metadata:      cmd.Metadata,
 		Principal:     cmd.Principal,
-		Variant:       att.recordedVariant,
+		Variant:       cmp.Or(result.changes[changeIndex].assignment, att.recordedVariant),
 	}
 	envelope.Data, err = h.enc.Body(bodySize, func(buf []byte) (data []byte, err error) {
 		envelope.Type, envelope.ContentType, data, err = target.typ.Codec.EncodeEvent(buf, body)
@@ -243,6 +253,7 @@ func (h *commandHandler) addEvent(
 
 	target.Version = envelope.Version
 	target.bytes += len(envelope.Data)
+	target.head.Assignment = cmp.Or(wire.StreamAssignment(&envelope), target.head.Assignment)
 	result.events = append(result.events, envelope)
 	result.loggedBodies = append(result.loggedBodies, logged)
 	result.changeIndexes = append(result.changeIndexes, changeIndex)

@@ -15,9 +15,9 @@
 //  3. The command handler (handler.go) takes each command through the flow: verify its sender, validate it
 //     (validate.go), look for it in the deduplication window (window.go) and among the permanent IDs (permanent.go),
 //     load its stream (load.go), replay its events (replay.go), check the permission (permission.go), decide
-//     (decide.go; over several streams, boundary.go), check unique values (unique.go), append the events (append.go),
-//     and produce the outcome (outcome.go). The new states go into the partition's overlay, which holds uncommitted
-//     changes in memory. The next command of the same stream finds its state there.
+//     (decide.go; in an experiment, variant.go; over several streams, boundary.go), check unique values (unique.go),
+//     append the events (append.go), and produce the outcome (outcome.go). The new states go into the partition's
+//     overlay, which holds uncommitted changes in memory. The next command of the same stream finds its state there.
 //  4. Write the records, and commit them with the commands' offsets. Then read them back (readback.go).
 //  5. Move the overlay into the store and the cache. After an abort, drop the overlay: the commands are polled again.
 //

@@ -45,7 +45,9 @@ type commandHandler struct {
 	reject rejectList
 	// isSigned reports whether a signature covers the command's variant. If nil, no variant counts as signed.
 	isSigned func(c *wire.Command) bool
-	// reportVariant reports the result for each command that names a variant: one of the variant constants.
+	// experiments is Config.Experiments.
+	experiments Experiments
+	// reportVariant reports the result for each command with an assignment: one of the variant constants.
 	reportVariant func(p *partition, result string)
 	// clock is Config.Clock. warnedOfSkew is when log last received a warning about the clock.
 	clock        clock.Clock

@@ -150,6 +150,15 @@ func (p *Processor) work(ctx context.Context) {
 		}
 	}
 
+	// Without the experiments, the default variant would decide for streams that have another variant.
+	if p.cfg.Experiments != nil {
+		select {
+		case <-p.cfg.Experiments.Loaded():
+		case <-ctx.Done():
+			return
+		}
+	}
+
 	var working sync.WaitGroup
 	for _, w := range p.workers {
 		working.Go(func() { w.run(ctx) })

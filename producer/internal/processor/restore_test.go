@@ -498,6 +498,7 @@ func TestParseSnapshot(t *testing.T) {
 		RecordedTimeUnixNano:     6,
 		EffectiveTimeMaxUnixNano: -7,
 		Generation:               9,
+		Assignment:               []byte("bonus=double@ada"),
 	}
 	parse := func(change func(*cqrsflowv1.Snapshot)) (store.Head, string, recordStatus) {
 		t.Helper()
@@ -519,6 +520,7 @@ func TestParseSnapshot(t *testing.T) {
 		Offset:       2,
 		RecordedTime: 6,
 		EffectiveMax: -7,
+		Assignment:   "bonus=double@ada",
 	}); !reflect.DeepEqual(h, want) || state != "state" || is != recordUsable {
 		t.Errorf("%+v, %q, %v", h, state, is)
 	}

@@ -283,6 +283,7 @@ func (p *partition) snapshotRecord(id event.StreamKey) (*kgo.Record, error) {
 		RecordedTimeUnixNano:     head.RecordedTime,
 		EffectiveTimeMaxUnixNano: head.EffectiveMax,
 		Generation:               p.cp.Generation,
+		Assignment:               []byte(head.Assignment),
 	})
 	return &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(id), Value: value}, err
 }

@@ -194,6 +194,7 @@ const (
 	fieldRecordedTime = 6
 	fieldEffectiveMax = 7
 	fieldGeneration   = 9
+	fieldAssignment   = 10
 )
 
 // parseSnapshot parses the snapshot of a stream, and checks it against the generation and state version in cp. The
@@ -203,6 +204,7 @@ const (
 // generated code.
 func parseSnapshot(rec *kgo.Record, cp *store.Checkpoint) (head store.Head, state []byte, status recordStatus) {
 	var numbers [fieldGeneration + 1]int64 // indexed by field number
+	var assignment []byte
 	for rest := rec.Value; len(rest) > 0; {
 		field, wireType, size := protowire.ConsumeTag(rest)
 		if size < 0 {
@@ -217,6 +219,8 @@ func parseSnapshot(rec *kgo.Record, cp *store.Checkpoint) (head store.Head, stat
 			numbers[field] = int64(n)
 		case field == fieldState && wireType == protowire.BytesType:
 			state, size = protowire.ConsumeBytes(rest)
+		case field == fieldAssignment && wireType == protowire.BytesType:
+			assignment, size = protowire.ConsumeBytes(rest)
 		default:
 			size = protowire.ConsumeFieldValue(field, wireType, rest)
 		}
@@ -245,6 +249,7 @@ func parseSnapshot(rec *kgo.Record, cp *store.Checkpoint) (head store.Head, stat
 		Offset:       numbers[fieldEventOffset],
 		RecordedTime: numbers[fieldRecordedTime],
 		EffectiveMax: numbers[fieldEffectiveMax],
+		Assignment:   string(assignment),
 	}, state, recordUsable
 }
 

@@ -11,7 +11,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// The results for a command that names a variant.
+// A command can get an assignment to a variant in two ways. The HTTP API knows the unit of an experiment, and writes
+// the assignment into the command's header. Other senders, such as webhooks and reactors, do not know the unit. So each
+// stream keeps the latest assignment of its events (store.Head), and while that experiment is sticky, this assignment
+// applies to all commands of the stream, whatever their headers say (ADR 128).
+
+// Experiments reports the state of the application's experiments. It must be safe for concurrent use.
+type Experiments interface {
+	// Loaded returns a channel that is closed once the experiments are known. No command is decided before that.
+	Loaded() <-chan struct{}
+	// IsSticky reports whether the streams of an aggregate type currently keep their assignments to an experiment. It
+	// must not block.
+	IsSticky(aggregate, experiment string) bool
+}
+
+// The results for a command with an assignment.
 const (
 	variantUsed     = "used"
 	variantUnsigned = "unsigned" // no signature covers the command's variant header
@@ -19,39 +33,33 @@ const (
 	variantFailed   = "failed"   // the variant panicked, timed out, or returned an error other than a rejection
 )
 
-// decideWithVariant calls commandHandler.decide with the variant that the command's header names. The header is used
-// only if the command is signed, or if no keys are configured. Otherwise, or if the variant fails, the default variant
-// decides, so an experiment never makes a command fail. The method sets att.recordedVariant, which stays empty if the
-// header was not used.
-func (h *commandHandler) decideWithVariant(part *partition, att *attempt) (err error) {
+// decideWithVariant calls commandHandler.decide with the variant that is assigned to the command. If the assignment
+// cannot be used, or if a variant fails, the default variant decides, so an experiment never makes a command fail.
+// The method sets att.recordedVariant, which stays empty if no assignment was used.
+func (h *commandHandler) decideWithVariant(part *partition, att *attempt) error {
 	defaultVariant, _ := att.target.typ.Variant("")
 	att.variant = defaultVariant
-	if att.cmd.Variant == "" {
-		return h.decide(part, att)
+	result := h.selectVariant(att)
+	if att.variant.Name != defaultVariant.Name {
+		att.trial = att.variant.Name
 	}
 
-	selected, result := h.selectVariant(att.target.typ, att.cmd)
-	if result == variantUsed {
-		att.recordedVariant = att.cmd.Variant
-	}
-
-	if selected.Name != defaultVariant.Name {
-		att.variant = selected
-		att.trial = selected.Name
-		err = h.decide(part, att)
-		rejection, rejected := errors.AsType[*event.Rejection](err)
-		if rejected && slices.Contains(trialFailures, rejection.Code) {
-			att.variant = defaultVariant
-			att.trial = ""
-			att.recordedVariant = ""
-			result = variantFailed
-		}
-	}
-
-	if att.trial == "" {
+	err := h.decide(part, att)
+	if needed, ok := errors.AsType[*needsTrialError](err); ok {
+		att.trial = needed.variant
 		err = h.decide(part, att)
 	}
-	if h.reportVariant != nil {
+
+	if att.trial != "" && isTrialFailure(err) {
+		att.variant = defaultVariant
+		att.trial = ""
+		att.recordedVariant = ""
+		att.onlyDefault = true
+		result = variantFailed
+		err = h.decide(part, att)
+	}
+
+	if result != "" && h.reportVariant != nil {
 		h.reportVariant(part, result)
 	}
 
@@ -61,21 +69,62 @@ func (h *commandHandler) decideWithVariant(part *partition, att *attempt) (err e
 // trialFailures are the codes that can indicate a bug in a variant. The default variant then decides the command.
 var trialFailures = []string{wire.CodeInternal, wire.CodeOutsideBoundary, wire.CodeOutsideKey}
 
-// selectVariant returns the variant that a command names. If its header is not signed, or the variant is unknown, it
-// returns the default.
-func (h *commandHandler) selectVariant(typ *aggregates.Type, cmd *wire.Command) (v aggregates.Variant, result string) {
-	defaultVariant, _ := typ.Variant("")
-	if h.isSigned == nil || !h.isSigned(cmd) {
-		return defaultVariant, variantUnsigned
-	}
+func isTrialFailure(err error) bool {
+	rejection, rejected := errors.AsType[*event.Rejection](err)
+	return rejected && slices.Contains(trialFailures, rejection.Code)
+}
 
-	if assignment, ok := wire.ParseAssignment(cmd.Variant); ok {
-		if named, ok := typ.Variant(assignment.Variant); ok {
-			return named, variantUsed
+// selectVariant sets att.variant and att.recordedVariant if the command has an assignment that can be used. It returns
+// one of the variant constants, or "" if the command has no assignment.
+//
+// The header is used only if the command is signed, or if no keys are configured. The assignment of a stream needs no
+// such check, because it comes from a header that has passed it.
+func (h *commandHandler) selectVariant(att *attempt) (result string) {
+	assignment := stickyAssignment(h.experiments, att.target)
+	if assignment == "" {
+		assignment = att.cmd.Variant
+		if assignment == "" {
+			return ""
+		}
+		if h.isSigned == nil || !h.isSigned(att.cmd) {
+			return variantUnsigned
 		}
 	}
 
-	return defaultVariant, variantUnknown
+	variant, ok := assignedVariant(att.target.typ, assignment)
+	if !ok {
+		return variantUnknown
+	}
+
+	att.variant = variant
+	att.recordedVariant = assignment
+	return variantUsed
+}
+
+// stickyAssignment returns the assignment of a stream if it applies to the stream's next command, and otherwise "".
+// experiments may be nil.
+func stickyAssignment(experiments Experiments, stream *loadedStream) string {
+	if experiments == nil || stream.head.Assignment == "" {
+		return ""
+	}
+
+	assignment, ok := wire.ParseAssignment(stream.head.Assignment)
+	if !ok || !experiments.IsSticky(stream.typ.Name, assignment.Experiment) {
+		return ""
+	}
+
+	return stream.head.Assignment
+}
+
+// assignedVariant returns the variant that an assignment names. It reports false if the text is no assignment, or if
+// the variant is not registered.
+func assignedVariant(typ *aggregates.Type, assignment string) (aggregates.Variant, bool) {
+	parsed, ok := wire.ParseAssignment(assignment)
+	if !ok {
+		return aggregates.Variant{}, false
+	}
+
+	return typ.Variant(parsed.Variant)
 }
 
 // trials runs variants other than the default, which may have unknown bugs. A variant that never returned would keep

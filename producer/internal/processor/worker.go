@@ -129,6 +129,7 @@ func newWorker(p *Processor, index int) *worker {
 	w.handler.isSigned = func(cmd *wire.Command) bool {
 		return p.cfg.Principals == nil || (cmd.Principal != "" && !cmd.OmitsAuth)
 	}
+	w.handler.experiments = p.cfg.Experiments
 	w.handler.reportVariant = func(part *partition, result string) {
 		if hook := p.cfg.Hooks.Variant; hook != nil {
 			hook(part.typ.Name, result)

@@ -39,7 +39,10 @@ type Snapshot struct {
 	EffectiveTimeMaxUnixNano int64 `protobuf:"varint,7,opt,name=effective_time_max_unix_nano,json=effectiveTimeMaxUnixNano,proto3" json:"effective_time_max_unix_nano,omitempty"`
 	// Generation of the partition's log when the snapshot was written. The generation is 0 at first and changes when the
 	// log loses data. Snapshots from before a loss are not used, because they may include events that no longer exist.
-	Generation    int64 `protobuf:"varint,9,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation int64 `protobuf:"varint,9,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The stream's latest assignment to a variant of an experiment, as in the header cqrs-variant; empty if it has none.
+	// Events that a transaction of another stream has appended do not count.
+	Assignment    []byte `protobuf:"bytes,10,opt,name=assignment,proto3" json:"assignment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -121,6 +124,13 @@ func (x *Snapshot) GetGeneration() int64 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *Snapshot) GetAssignment() []byte {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
 }
 
 // CheckpointMarker ends a snapshot round of one partition. The records before the marker in the snapshots topic contain
@@ -492,7 +502,7 @@ var File_cqrsflow_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1acqrsflow/v1/snapshot.proto\x12\vcqrsflow.v1\"\x99\x02\n" +
+	"\x1acqrsflow/v1/snapshot.proto\x12\vcqrsflow.v1\"\xb9\x02\n" +
 	"\bSnapshot\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12!\n" +
 	"\fevent_offset\x18\x02 \x01(\x03R\veventOffset\x12#\n" +
@@ -502,7 +512,11 @@ const file_cqrsflow_v1_snapshot_proto_rawDesc = "" +
 	"\x1ceffective_time_max_unix_nano\x18\a \x01(\x03R\x18effectiveTimeMaxUnixNano\x12\x1e\n" +
 	"\n" +
 	"generation\x18\t \x01(\x03R\n" +
-	"generation\"\xe1\x03\n" +
+	"generation\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\n" +
+	" \x01(\fR\n" +
+	"assignment\"\xe1\x03\n" +
 	"\x10CheckpointMarker\x12!\n" +
 	"\fevent_offset\x18\x01 \x01(\x03R\veventOffset\x12#\n" +
 	"\rappend_offset\x18\x02 \x01(\x03R\fappendOffset\x12%\n" +

@@ -114,6 +114,10 @@ func (r *replay) checkDeterminism(decided *task, replayed *result) {
 	stateDiffers := false
 	for stream := range decided.entries {
 		stateDiffers = stateDiffers || stream.differsFromLive
+		// A step may have been decided by the variant of its own stream, which a rejection does not record.
+		if stream.assigned && stream != decided.entry {
+			served = ""
+		}
 	}
 
 	// Once one state differs from the live state, all states that result from it differ as well.

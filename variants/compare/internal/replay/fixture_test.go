@@ -46,6 +46,8 @@ type fixture struct {
 	at atomic.Pointer[time.Time]
 	// signer signs the published commands; nil means that they are not signed.
 	signer *signature.Signer
+	// experiments are those of the processor; nil means none.
+	experiments producerserver.Experiments
 }
 
 func newFixture(t testing.TB, partitions int32) *fixture {
@@ -131,7 +133,7 @@ func (f *fixture) serve(typ *aggregates.Type, use func(liveSystem)) {
 	cfg := producerserver.ProcessorConfig{
 		Kafka: f.kafka, Types: []*aggregates.Type{typ}, Dir: f.dir, Workers: 1, Instance: "test",
 		SessionTimeout: 6 * time.Second, Logger: quiet, Cipher: cleartext.Cipher{},
-		Clock: clock.Clock{Local: f.clock},
+		Clock: clock.Clock{Local: f.clock}, Experiments: f.experiments,
 	}
 	if f.signer != nil {
 		cfg.Principals = f.signer.Keys

@@ -323,6 +323,8 @@ func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task,
 		built.assignment = rec.events[0].Variant
 	}
 
+	stream.assigned = stream.assigned || built.assignment != "" // with Diverge, the command's events are not folded
+
 	if len(rec.events) > 0 {
 		built.live.events = make([]encodedEvent, len(rec.events))
 		for i := range rec.events {
@@ -367,6 +369,7 @@ func (r *replay) fold(env *recordedEvent) error {
 	}
 
 	r.tally.folded++
+	stream.assigned = stream.assigned || wire.StreamAssignment(&env.Envelope) != ""
 	snapshots := stream.snapshotCount()
 	for i := range snapshots {
 		stream.snapshots[i], err = usercode.CatchResult(func() (aggregates.Snapshot, error) {

@@ -27,6 +27,8 @@ type entry struct {
 	split bool
 	// differsFromLive reports that the control's state differs from the live state, with Diverge.
 	differsFromLive bool
+	// assigned reports that the stream has been assigned to a variant of an experiment.
+	assigned bool
 	// broken is the reason why the events cannot be folded. The commands of such a stream are skipped.
 	broken string
 	// sums contains the sums of each metric. It is nil if no command of the stream has been compared.
@@ -185,6 +187,7 @@ const (
 	flagSums
 	flagBroken
 	flagDiffersFromLive
+	flagAssigned
 )
 
 // encode appends an entry to buf: first the flags, then the version, recorded time and state of each snapshot in use,
@@ -199,6 +202,9 @@ func (s *states) encode(buf []byte, stream *entry) ([]byte, error) {
 	}
 	if stream.differsFromLive {
 		flags |= flagDiffersFromLive
+	}
+	if stream.assigned {
+		flags |= flagAssigned
 	}
 
 	if stream.broken != "" {
@@ -239,6 +245,7 @@ func (s *states) decode(buf []byte, stream *entry) error {
 	}
 
 	stream.differsFromLive = flags&flagDiffersFromLive != 0
+	stream.assigned = flags&flagAssigned != 0
 	stream.split = flags&flagSplit != 0
 	for i := range stream.snapshotCount() {
 		version, n := binary.Uvarint(buf)

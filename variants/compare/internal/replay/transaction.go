@@ -39,14 +39,22 @@ var errNotLoaded = errors.New("the transaction loads a stream that it did not lo
 // run decides the transaction with a variant.
 func (x *transaction) run(side int, variant string, command wire.Command, body any) (*aggregates.Tx, error) {
 	tx := &aggregates.Tx{
-		Command:  command,
-		Member:   x.log.Member,
-		Variants: map[string]string{command.Aggregate: x.servedVariant},
+		Command: command,
+		Member:  x.log.Member,
+		VariantOf: func(t *aggregates.Type, _ event.StreamID) string {
+			switch t.Name {
+			case x.comparedType:
+				return variant
+			case command.Aggregate:
+				return x.servedVariant
+			}
+
+			return ""
+		},
 		Load: func(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
 			return x.load(side, t.At(command.Tenant, id).Key())
 		},
 	}
-	tx.Variants[x.comparedType] = variant
 	return tx, tx.Run(body)
 }
 

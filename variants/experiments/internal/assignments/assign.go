@@ -89,6 +89,17 @@ func (f *Follower) Assign(aggregate string, unitOf func(kind string) string) str
 	return ""
 }
 
+// IsSticky reports whether the streams of an aggregate type keep their assignments to an experiment. They do while the
+// experiment is running, unless its unit is the user: several users can send commands to one stream.
+func (f *Follower) IsSticky(aggregate, id string) bool {
+	exp := f.current.Load().all[event.StreamID(id)]
+	if exp == nil || !exp.isRunning() {
+		return false
+	}
+
+	return exp.state.Plan.Aggregate == aggregate && exp.state.Plan.Unit != experiment.User
+}
+
 // Variant returns the variant that a unit sees in an experiment. The error wraps event.ErrNotFound if there is no such
 // experiment.
 func (f *Follower) Variant(id event.StreamID, unit string) (experiment.Shown, error) {

@@ -276,3 +276,30 @@ func TestConfigIsChecked(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestStickyExperiments(t *testing.T) {
+	l := logtest.New(t, 3, "experiment")
+	started := &experimentv1.ExperimentStarted{StartedAt: logtest.At(1)}
+	defined := func(unit string) *experimentv1.ExperimentDefined {
+		return &experimentv1.ExperimentDefined{Plan: plan(func(p *experimentv1.Plan) { p.Unit = unit })}
+	}
+	l.Append(t, "experiment",
+		logtest.One("customers", defined("customer"), started),
+		logtest.One("streams", defined("stream"), started),
+		logtest.One("users", defined("user"), started),
+		logtest.One("draft", defined("customer")),
+		logtest.One("stopped", defined("customer"), started, &experimentv1.ExperimentStopped{}))
+	f, _ := follow(t, l, quiet())
+	<-f.Loaded()
+	for id, want := range map[string]bool{
+		"customers": true, "streams": true, "users": false, "draft": false, "stopped": false, "unknown": false,
+	} {
+		if got := f.IsSticky("order", id); got != want {
+			t.Errorf("IsSticky is %t for %s, want %t", got, id, want)
+		}
+	}
+
+	if f.IsSticky("customer", "customers") {
+		t.Error("an experiment is sticky for an aggregate type that it does not test")
+	}
+}

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -48,12 +47,9 @@ type Follower struct {
 	topic string
 	// current contains the current experiments. It is replaced, never modified.
 	current atomic.Pointer[plans]
-	// mu guards the result of Ready.
-	mu struct {
-		sync.Mutex
-		ready  bool
-		reason string
-	}
+	// loaded is closed when the Follower becomes ready. Until then, notReady is the reason.
+	loaded   chan struct{}
+	notReady atomic.Pointer[string]
 
 	// The fields below are used only by Run.
 	streams map[event.StreamID]*stream
@@ -77,27 +73,27 @@ func New(cfg Config) (*Follower, error) {
 	f := &Follower{
 		cfg:     cfg,
 		topic:   topology.TopicsOf(cfg.Prefix, cfg.Experiment.Name).Events,
+		loaded:  make(chan struct{}),
 		streams: map[event.StreamID]*stream{},
 	}
 	f.current.Store(&plans{})
-	f.setReady(false, "experiments have not been read yet")
+	f.notReady.Store(new("experiments have not been read yet"))
 	return f, nil
 }
 
 // Ready reports whether all experiments that existed at the start have been read. If not, it also returns the reason.
 // Once ready, a Follower stays ready: if it cannot reach Kafka, it continues with the experiments that it has.
 func (f *Follower) Ready() (ready bool, reason string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.mu.ready, f.mu.reason
+	select {
+	case <-f.loaded:
+		return true, ""
+	default:
+		return false, *f.notReady.Load()
+	}
 }
 
-func (f *Follower) setReady(ready bool, reason string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.mu.ready = ready
-	f.mu.reason = reason
-}
+// Loaded returns a channel that is closed when the Follower becomes ready.
+func (f *Follower) Loaded() <-chan struct{} { return f.loaded }
 
 // Run follows the events until ctx ends, and then returns nil.
 func (f *Follower) Run(ctx context.Context) error {
@@ -117,7 +113,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if len(unread) == 0 {
 			if ready, _ := f.Ready(); !ready {
-				f.setReady(true, "")
+				close(f.loaded)
 			}
 		}
 
@@ -156,7 +152,7 @@ func (f *Follower) waitForEndOffsets(ctx context.Context, admin *kadm.Client) ma
 			return offsets
 		}
 
-		f.setReady(false, err.Error())
+		f.notReady.Store(new(err.Error()))
 		const (
 			firstDelay = 100 * time.Millisecond
 			maxDelay   = 5 * time.Second

@@ -49,7 +49,7 @@ type RecordID struct {
 
 const (
 	// storeFormat is the version of the store's format. A store with another version is rebuilt.
-	storeFormat = 10
+	storeFormat = 11
 
 	// An encoded checkpoint consists of storeFormat (1 byte), StateVersion, EventsID, and the int64 fields.
 	stateVersionLen = 4

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // ErrGap reports that an event does not follow the last one of its stream.
@@ -81,6 +82,7 @@ func (l *Loader) Add(e *event.Envelope) error {
 	l.key = binary.BigEndian.AppendUint64(l.key, uint64(e.Version))
 
 	l.value = binary.AppendVarint(l.value[:0], e.Offset)
+	l.value = appendText(l.value, wire.StreamAssignment(e))
 	l.value = appendStored(l.value, e)
 	return l.streams.add(l.key, l.value)
 }
@@ -238,7 +240,7 @@ func (s *streamWriter) add(key, value []byte) error {
 // event writes an event of the current stream, and updates the head in memory. Loader.Add has encoded the value.
 func (s *streamWriter) event(version event.Version, value []byte) error {
 	offset, n := binary.Varint(value)
-	stored := value[n:]
+	assignment, stored, _ := cutText(value[n:])
 	head := &s.head
 	if version <= head.Version && offset <= head.Offset {
 		return nil // the store already contains the event
@@ -274,6 +276,10 @@ func (s *streamWriter) event(version event.Version, value []byte) error {
 	head.Offset = offset
 	head.RecordedTime = times.RecordedTime.UnixNano()
 	head.RaiseEffectiveMax(times.Time)
+	if len(assignment) > 0 && string(assignment) != head.Assignment { // the comparison avoids an allocation
+		head.Assignment = string(assignment)
+	}
+
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -23,23 +24,41 @@ type Head struct {
 	// RecordedTime is the recorded time of the last event, and EffectiveMax is the latest effective time of any event.
 	// Both are in nanoseconds since 1970.
 	RecordedTime, EffectiveMax int64
+	// Assignment is the last wire.StreamAssignment of the stream's events that is not empty.
+	Assignment string
 	// Inline is the encoded state at Version, if it is small. The stream then takes one read to load, and has neither a
 	// snapshot nor events in the store.
 	Inline []byte
 }
 
-// append appends the encoded head to b.
+// The flags of an encoded head, which indicate its optional fields.
+const (
+	hasInline = 1 << iota
+	hasAssignment
+)
+
+// append appends the encoded head to b: the numbers, one byte of flags, the assignment and the inline state.
 func (h *Head) append(b []byte) []byte {
 	for _, n := range [...]int64{int64(h.Version), int64(h.Snapshot), h.Offset, h.RecordedTime, h.EffectiveMax} {
 		b = binary.AppendVarint(b, n)
 	}
 
-	if h.Inline == nil {
-		return append(b, 0)
+	var flags byte
+	if h.Inline != nil {
+		flags = hasInline
 	}
 
-	return append(append(b, 1), h.Inline...)
+	if h.Assignment == "" {
+		b = append(b, flags)
+	} else {
+		b = appendText(append(b, flags|hasAssignment), h.Assignment)
+	}
+
+	return append(b, h.Inline...)
 }
+
+// errUndecodableHead is the error of parseHead.
+var errUndecodableHead = fmt.Errorf("%w: a local head", event.ErrUndecodable)
 
 // parseHead reverses Head.append. The Inline field of the result shares its memory with data.
 func parseHead(data []byte) (Head, error) {
@@ -51,24 +70,46 @@ func parseHead(data []byte) (Head, error) {
 	for _, field := range fields {
 		value, size := binary.Varint(data)
 		if size <= 0 {
-			return head, fmt.Errorf("%w: a local head", event.ErrUndecodable)
+			return head, errUndecodableHead
 		}
 
 		*field = value
 		data = data[size:]
 	}
 
-	// The next byte is 1 if an inline state follows, and 0 if nothing follows.
-	hasInline := len(data) > 0 && data[0] == 1
-	endsWithoutInline := len(data) == 1 && data[0] == 0
-	if !hasInline && !endsWithoutInline {
-		return head, fmt.Errorf("%w: a local head", event.ErrUndecodable)
+	if len(data) == 0 || data[0]&^(hasInline|hasAssignment) != 0 {
+		return head, errUndecodableHead
 	}
-	if hasInline {
-		head.Inline = data[1:]
+
+	flags := data[0]
+	data = data[1:]
+	if flags&hasAssignment != 0 {
+		assignment, rest, ok := cutText(data)
+		if !ok {
+			return head, errUndecodableHead
+		}
+
+		head.Assignment = string(assignment)
+		data = rest
+	}
+
+	if flags&hasInline != 0 {
+		head.Inline = data
+	} else if len(data) > 0 {
+		return head, errUndecodableHead
 	}
 
 	return head, nil
+}
+
+// cutText reverses appendText, and also returns the bytes after the text. Both results share their memory with data.
+func cutText(data []byte) (text, rest []byte, ok bool) {
+	text, size := protowire.ConsumeBytes(data)
+	if size < 0 {
+		return nil, nil, false
+	}
+
+	return text, data[size:], true
 }
 
 // orderedIterators reads streams in the order of their IDs, with iterators that stay open. Separate lookups would
@@ -176,8 +217,8 @@ func appendStored(b []byte, e *event.Envelope) []byte {
 	// The caller chooses this time. Nanoseconds alone would not cover the years 1 to 9999.
 	b = binary.AppendVarint(b, e.Time.Unix())
 	b = binary.AppendVarint(b, int64(e.Time.Nanosecond()))
-	b = append(binary.AppendUvarint(b, uint64(len(e.Type))), e.Type...)
-	b = append(binary.AppendUvarint(b, uint64(len(e.ContentType))), e.ContentType...)
+	b = appendText(b, e.Type)
+	b = appendText(b, e.ContentType)
 	return append(b, e.Data...)
 }
 
@@ -213,13 +254,13 @@ func parseStored(data []byte, envelope *event.Envelope) error {
 	}
 
 	for _, textField := range [...]*string{&envelope.Type, &envelope.ContentType} {
-		n, size := binary.Uvarint(data)
-		if size <= 0 || n > uint64(len(data)-size) {
+		text, rest, ok := cutText(data)
+		if !ok {
 			return errUndecodable
 		}
 
-		*textField = string(data[size : size+int(n)])
-		data = data[size+int(n):]
+		*textField = string(text)
+		data = rest
 	}
 
 	envelope.Data = data
