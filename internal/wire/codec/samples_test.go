@@ -95,6 +95,7 @@ func samples() []proto.Message {
 			RecordedTimeUnixNano:     noon.UnixNano(),
 			EffectiveTimeMaxUnixNano: noon.UnixNano() + 1,
 			Generation:               1795536000000,
+			Assignment:               []byte("shipping=v2@ada"),
 		},
 		&cqrsflowv1.CheckpointMarker{
 			PermanentCount:       3,
