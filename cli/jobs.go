@@ -16,21 +16,23 @@ import (
 )
 
 type jobsCmd struct {
-	List  jobsListCmd  `cmd:"" help:"List the unfinished work of all consumers."`
-	Show  jobsShowCmd  `cmd:"" help:"Show a job with its history and its event, command or record."`
-	Retry jobsRetryCmd `cmd:"" help:"Attempt jobs again. With filters, only make a plan."`
-	Drop  jobsDropCmd  `cmd:"" help:"Stop all further attempts at jobs. With filters, only make a plan."`
-	Redo  jobsRedoCmd  `cmd:"" help:"Make or confirm a plan to repeat past events of a subscriber or a reactor."`
+	List     jobsListCmd     `cmd:"" help:"List the unfinished work of all consumers."`
+	Finished jobsFinishedCmd `cmd:"" help:"List the jobs that subscribers have finished in the last seven days."`
+	Show     jobsShowCmd     `cmd:"" help:"Show a job with its history and its event, command or record."`
+	Retry    jobsRetryCmd    `cmd:"" help:"Attempt jobs again. With filters, only make a plan."`
+	Drop     jobsDropCmd     `cmd:"" help:"Stop all further attempts at jobs. With filters, only make a plan."`
+	Redo     jobsRedoCmd     `cmd:"" help:"Make or confirm a plan to repeat past events of a subscriber or a reactor."`
 }
 
 func newJobsCmd(prog *program.Program) jobsCmd {
 	plan := func() planFlags { return planFlags{OpsFlags: newOperatorFlags()} }
 	return jobsCmd{
-		List:  jobsListCmd{OpsFlags: newOperatorFlags()},
-		Show:  jobsShowCmd{OpsFlags: newEventReaderFlags(prog, "Operator")},
-		Retry: jobsRetryCmd{changeFlags: changeFlags{planFlags: plan()}},
-		Drop:  jobsDropCmd{changeFlags{planFlags: plan()}},
-		Redo:  jobsRedoCmd{planFlags: plan()},
+		List:     jobsListCmd{OpsFlags: newOperatorFlags()},
+		Finished: jobsFinishedCmd{OpsFlags: newOperatorFlags()},
+		Show:     jobsShowCmd{OpsFlags: newEventReaderFlags(prog, "Operator")},
+		Retry:    jobsRetryCmd{changeFlags: changeFlags{planFlags: plan()}},
+		Drop:     jobsDropCmd{changeFlags{planFlags: plan()}},
+		Redo:     jobsRedoCmd{planFlags: plan()},
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 type jobsShowCmd struct {
 	subcommand.OpsFlags
-	ID jobs.ID `arg:"" help:"The ID of the job, as 'jobs list' shows it."`
+	ID jobs.ID `arg:"" help:"The ID of the job, as 'jobs list' or 'jobs finished' shows it."`
 }
 
 // shownJob is the output of `jobs show`.
@@ -70,10 +70,19 @@ func readJobContent(env *subcommand.Env, api subcommand.Pipeline, job jobs.Job) 
 }
 
 func (s shownJob) print(w io.Writer) {
-	if s.Job == nil {
-		printRow(w, "state", "not listed: it is done, has not been read, or was lost")
-	} else {
+	switch {
+	case s.Job != nil:
 		printJobFields(w, *s.Job)
+	case len(s.Finished) > 0:
+		printRow(w, "state", "finished")
+		printRow(w, "subject", s.Finished[0].StreamName()+" "+s.Finished[0].Type)
+		printRow(w, "input", s.Finished[0].Input)
+	default:
+		printRow(w, "state", "not listed: it is done, has not been read, or was lost")
+	}
+
+	for _, finished := range s.Finished {
+		printRow(w, "finished", describeFinished(finished))
 	}
 
 	for _, action := range s.Operations {

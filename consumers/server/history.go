@@ -12,7 +12,7 @@ import (
 // HistoryProjection returns the built-in projection that stores all events and outcomes as rows.
 func HistoryProjection() readmodel.Projection { return history.Projection() }
 
-// expiryInterval is the pause between two searches for expired outcomes.
+// expiryInterval is the pause between two searches for expired outcomes or finished jobs.
 const expiryInterval = 10 * time.Minute
 
 // expireOutcomes applies the setting history.rejection_retention until ctx ends.

@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
@@ -151,6 +152,20 @@ func (g *Groups) maintainReadModels() {
 		return MigrateStore(ctx, g.env.Settings, g.Log)
 	})
 	g.env.Group.Go(lifecycle.Intake, "expiry of outcomes", g.expireOutcomes)
+	g.env.Group.Go(lifecycle.Intake, "expiry of finished jobs", g.expireFinishedJobs)
 	g.env.Group.Task(lifecycle.Intake, "removed read models", g.WithdrawRemoved)
 	g.env.Group.Go(lifecycle.Intake, "drops of read models", g.KeepDrops)
+}
+
+// expireFinishedJobs applies jobs.FinishedRetention until ctx ends.
+func (g *Groups) expireFinishedJobs(ctx context.Context) error {
+	for {
+		if err := g.Queue.ExpireFinished(ctx); err != nil && ctx.Err() == nil {
+			g.Log.Warn("expired finished jobs cannot be deleted now", "error", err, "retry_in", expiryInterval)
+		}
+
+		if backoff.Sleep(ctx, expiryInterval) != nil {
+			return nil
+		}
+	}
 }

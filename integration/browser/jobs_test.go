@@ -9,7 +9,7 @@ import (
 )
 
 // An operator retries one group of dead jobs, drops a ticked job, redoes two events, and finds all that in the
-// operations and on the page of a stream.
+// operations, in the finished jobs and on the page of a stream.
 func TestJobs(t *testing.T) {
 	if os.Getenv("CQRSFLOW_BROWSER") == "" {
 		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
@@ -37,6 +37,13 @@ func TestJobs(t *testing.T) {
 	b.follow("#confirm button", "#result", "applied to 52 jobs.")
 
 	b.openWith("/console/jobs", ">2 jobs<")
+	b.follow("#show-finished", "#finished", "A missing row proves nothing")
+	b.follow("#next", "main:not(:has(#next)) #finished", "got the status 503")
+	b.do(chromedp.Navigate(b.url + "/console/streams/order/o-3"))
+	b.follow("#finished tr:has(.succeeded) a:has(code)", "h1 a", "the mail for o-3 got the status 503")
+	b.check("finished-job", value[string](b, "location.href"), axe)
+
+	b.do(chromedp.Navigate(b.url + "/console/jobs"))
 	b.do(chromedp.Click(chromedp.CSS(`#jobs tr:has(a[href$="/lost"]) input`)))
 	b.follow("#drop-ticked", "#confirm", "Drop 1 job?")
 	b.until(`!document.getElementById("confirm").checkValidity()`)
@@ -64,6 +71,8 @@ func TestJobs(t *testing.T) {
 
 	b.check("job", value[string](b, "location.href"), axe)
 	b.check("jobs", "/console/jobs", axe)
+	b.check("finished", "/console/jobs/finished", axe)
+	b.check("finished-work", "/console/streams/order/o-1", axe)
 	b.check("drop", "/console/jobs/drop?state=dead", axe)
 	b.check("redo", "/console/jobs/plan-redo", axe)
 	b.check("operations", "/console/operations", axe)

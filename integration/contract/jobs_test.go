@@ -48,6 +48,7 @@ func TestRepairsAreExact(t *testing.T) {
 func TestOperatorsAreToldTheTruth(t *testing.T) {
 	runScenarios(t, []scenario{
 		{"each change has an author", testAuthors},
+		{"a finished job has a time and a result", testFinishedJobs},
 		{"a consumer is not paused while a call runs", testPauseDuringCall},
 	})
 }
@@ -257,6 +258,26 @@ func testAuthors(t *testing.T, s *system) {
 	assert.Regexp(t, `(?s)night-shift \(claimed\).*`+harness.DropReason, s.must(t, "jobs", "show", dropped))
 	s.retryDeadLetters(t)
 	forEach(t, nil, func(t *testing.T, c consumer) { s.awaitIdle(t, c) })
+}
+
+func testFinishedJobs(t *testing.T, s *system) {
+	began := time.Now().Truncate(time.Second)
+	dead := s.feedOneDead(t, "paid")
+	list := []string{"jobs", "finished", "--stream", "booking/paid", "--consumer", subscriber.name}
+	assert.Regexp(t, `(?s)no finished jobs.*A missing row proves nothing`, s.must(t, list...))
+
+	s.finishDeadJobs(t, "paid", 1)
+	id := string(dead[subscriber].ID)
+	assert.Regexp(t, id+` +succeeded +booking/paid +\S+ +2 +.*the input is wrong`, s.must(t, list...))
+	assert.Regexp(t, `(?s)state +finished.*succeeded after 2 attempts; last error`, s.must(t, "jobs", "show", id))
+
+	var page jobs.FinishedPage
+	require.NoError(t, json.Unmarshal([]byte(s.must(t, "jobs", "finished", "--json", "--stream", "booking/paid")), &page))
+	require.Len(t, page.Items, 2, "only the two subscribers record their jobs")
+	assert.WithinRange(t, page.Items[0].Time, began, time.Now())
+
+	assert.Contains(t, s.run(t, "jobs", "finished", "--consumer", reactor.name).Stderr, "only subscribers record")
+	assert.Contains(t, s.run(t, "jobs", "finished", "--consumer", "misspelled").Stderr, "there is no consumer")
 }
 
 // requireAuthor requires that a subcommand is refused without an author, and is recorded with one.

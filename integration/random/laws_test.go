@@ -24,6 +24,8 @@ const (
 	lawOutcomes law = "outcomes"
 	// Of the verbs for a job as it was listed, exactly one applies. A dropped job is never attempted afterwards.
 	lawRepairs law = "repairs"
+	// A job is listed as succeeded only if a call for it has succeeded.
+	lawFinished law = "finished"
 	// A seek or a redo repeats nothing that is older than its target.
 	lawSeeks law = "seeks"
 	// Rows and the results of queries equal the model's.
@@ -93,6 +95,7 @@ func (r *run) checkResults(ended time.Time) error {
 		checkOutbound(log, published, f.performedAny("restore", "seek"), f.skips[bank.Outbound]),
 		checkWebhooks(log, string(deliveries), f.givenUp(bank.Webhooks)),
 		r.checkRepairs(f),
+		r.checkFinished(),
 		checkResponses(f, log),
 		r.checkOutcomes(),
 		r.checkRows(f, log),

@@ -58,7 +58,7 @@ func (id ID) Consumer() string {
 // State is what a job is waiting for.
 type State string
 
-// The states of a job. A job that is done no longer exists.
+// The states of a job. A job that is done no longer exists, but that of a subscriber leaves a Finished.
 const (
 	// Waiting means that the job is attempted without an operator.
 	Waiting State = "waiting"
@@ -162,6 +162,8 @@ type Details struct {
 	Job        *Job     `json:"job,omitempty" doc:"Absent if the job is done or was lost."`
 	Operations []Action `json:"operations" doc:"The verbs that have applied to it, oldest first." nullable:"false"`
 	Record     *Record  `json:"record,omitempty" doc:"The copy of an inbound topic's record."`
+	// Finished and Job are both set while a finished job is being repeated.
+	Finished []Finished `json:"finished,omitempty" doc:"When a subscriber has finished the job, latest first."`
 }
 
 // Record is the copy of a Kafka record.

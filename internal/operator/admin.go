@@ -28,6 +28,7 @@ type Admin interface {
 
 	Jobs(context.Context, jobs.ListRequest) (jobs.Page, error)
 	Job(context.Context, jobs.ID) (jobs.Details, error)
+	FinishedJobs(context.Context, jobs.FinishedRequest) (jobs.FinishedPage, error)
 	RetryJobs(context.Context, jobs.ChangeRequest) (jobs.ChangeResult, error)
 	DropJobs(context.Context, jobs.ChangeRequest) (jobs.ChangeResult, error)
 	PlanRedo(context.Context, jobs.RedoSelection) (jobs.RedoPlan, error)

@@ -109,8 +109,17 @@ func (a *Admin) Job(ctx context.Context, id jobs.ID) (details jobs.Details, err 
 		return details, err
 	}
 
+	if a.Queue != nil { // The job was read first, because it moves from the queue to the finished jobs.
+		finished, err := a.Queue.Finished(ctx, jobs.FinishedRequest{ID: id, Visible: jobs.AllStreams()})
+		if err != nil {
+			return details, err
+		}
+
+		details.Finished = finished.Items
+	}
+
 	details.Operations = ledger.History(id)
-	if details.Job == nil && len(details.Operations) == 0 {
+	if details.Job == nil && len(details.Operations) == 0 && len(details.Finished) == 0 {
 		return details, fmt.Errorf("%w: there is no job %s now: it is done, has not been read, or was lost",
 			event.ErrNotFound, id)
 	}

@@ -23,6 +23,16 @@ var (
 		limitParam,
 		api.CursorParam,
 	}
+	finishedParams = []api.QueryParam{
+		api.TextParam("id", "The ID of a job."),
+		api.TextParam("consumer", "The name of a subscriber."),
+		api.TextParam("tenant", "The tenant of the stream."),
+		api.TextParam("stream", "The stream, as [TENANT/]AGGREGATE/ID."),
+		api.FormattedParam("from", "Only jobs that finished at or after this time.", "date-time"),
+		api.FormattedParam("before", "Only jobs that finished before this time.", "date-time"),
+		limitParam,
+		api.CursorParam,
+	}
 	jobParams     = []api.QueryParam{api.TextParam("id", "The ID of the job.").AsRequired()}
 	actionsParams = []api.QueryParam{
 		consumerParam,
@@ -48,6 +58,21 @@ func listRequestOf(params *api.Params) (jobs.ListRequest, error) {
 		Before:   params.Time("before"),
 	}
 	request := jobs.ListRequest{Filter: filter, Limit: limitOf(params), Cursor: params.Values.Get("cursor")}
+	return request, params.Err()
+}
+
+// finishedRequestOf reads finishedParams.
+func finishedRequestOf(params *api.Params) (jobs.FinishedRequest, error) {
+	request := jobs.FinishedRequest{
+		ID:       jobs.ID(params.Text("id")),
+		Consumer: params.Text("consumer"),
+		Tenant:   params.Text("tenant"),
+		Stream:   params.Text("stream"),
+		From:     params.Time("from"),
+		Before:   params.Time("before"),
+		Limit:    limitOf(params),
+		Cursor:   params.Values.Get("cursor"),
+	}
 	return request, params.Err()
 }
 

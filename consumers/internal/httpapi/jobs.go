@@ -37,6 +37,23 @@ func (h *handler) listJobs(ctx context.Context, call *api.Call) (page jobs.Page,
 	return page, nil
 }
 
+func (h *handler) listFinishedJobs(ctx context.Context, call *api.Call) (page jobs.FinishedPage, _ error) {
+	request, err := finishedRequestOf(call.Params)
+	if err != nil {
+		return page, err
+	}
+
+	v := h.viewerOf(ctx)
+	if request.Stream != "" {
+		if request.Stream, err = h.visibleStream(v, request.Stream); err != nil {
+			return page, err
+		}
+	}
+
+	request.Visible = v.visibility()
+	return h.Admin.FinishedJobs(ctx, request)
+}
+
 // visibleStream returns the name of a stream with its tenant. It fails if the name is wrong or the stream is not
 // visible, because an empty list would say that the stream has no unfinished work.
 func (h *handler) visibleStream(v viewer, name string) (string, error) {
@@ -84,7 +101,10 @@ func (h *handler) showJob(ctx context.Context, call *api.Call) (jobs.Details, er
 		return jobs.Details{}, err
 	}
 
-	isVisible := v.seesAllStreams // The stream of a job that is done is not known.
+	isVisible := v.seesAllStreams // Operations alone do not reveal the stream of a job.
+	if len(details.Finished) > 0 {
+		isVisible = v.sees(details.Finished[0].Subject)
+	}
 	if details.Job != nil {
 		isVisible = v.sees(details.Job.Subject)
 		details.Job = new(v.disclosedJob(*details.Job))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -134,7 +135,14 @@ var routes = []route{
 		permission: permissionRead, admitsTenants: true,
 		endpoint: withoutBody((*handler).showJob),
 		id:       "getJob", summary: "Get a job",
-		about: "A job, and what operators have done with it.",
+		about: "A job, what operators have done with it, and when a subscriber has finished it.",
+	},
+	{
+		method: http.MethodGet, path: "/jobs/finished", query: finishedParams,
+		permission: permissionRead, admitsTenants: true,
+		endpoint: withoutBody((*handler).listFinishedJobs),
+		id:       "listFinishedJobs", summary: "List finished jobs",
+		about: "The latest come first, for the streams whose history the caller may read. " + jobs.FinishedCaveat,
 	},
 	{
 		method: http.MethodGet, path: "/operations", query: actionsParams,

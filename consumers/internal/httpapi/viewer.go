@@ -64,6 +64,29 @@ func (v viewer) seesStream(address event.Address) bool {
 	}
 }
 
+// visibility returns the streams for which seesStream is true.
+func (v viewer) visibility() jobs.Visibility {
+	if v.seesForeign {
+		return jobs.AllStreams()
+	}
+
+	visible := jobs.Visibility{AllTenants: v.tenant == "" && v.caller.MayChooseTenant()}
+	if v.caller.Tenant == "" {
+		visible.Tenants = append(visible.Tenants, "")
+	}
+	if v.tenant != "" {
+		visible.Tenants = append(visible.Tenants, v.tenant)
+	}
+
+	for name, isVisible := range v.types {
+		if isVisible {
+			visible.Aggregates = append(visible.Aggregates, name)
+		}
+	}
+
+	return visible
+}
+
 // disclosedJob returns a visible job without what the caller may not know.
 func (v viewer) disclosedJob(job jobs.Job) jobs.Job {
 	if job.Source == jobs.SourceRecords && !v.seesForeign {

@@ -52,6 +52,8 @@ func (d *Dispatcher) call(ctx context.Context, job jobs.Row) {
 	case err := <-hang.Returned:
 		if err == nil {
 			late.Verdict = jobs.Succeeded
+		} else if usercode.ResultOf(err) == usercode.Skipped {
+			late.Verdict = jobs.Needless
 		}
 	case <-ctx.Done():
 	}
@@ -85,7 +87,7 @@ func (d *Dispatcher) addResult(ended callResult) {
 	}
 
 	keyChange := d.health.Observe(ended.job, verdict, ended.endedAt)
-	d.attempts = append(d.attempts, attempt{job: after, verdict: verdict, keyChange: keyChange})
+	d.attempts = append(d.attempts, attempt{job: after, verdict: verdict, keyChange: keyChange, endedAt: ended.endedAt})
 	d.observeOutage(after, ended)
 }
 

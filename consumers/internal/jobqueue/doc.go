@@ -14,4 +14,6 @@
 //   - A job is throttled only while its retry key is failing (keys.go). The search for due jobs need not read it then.
 //   - No call starts while the table lacks an operation whose author has got a response.
 //   - A dropped job is never deleted, so its input never gets another job.
+//   - A row of finished_jobs is added only by the statement that deletes a subscriber's job because it is done
+//     (finished.go). No decision depends on that table, so it may lose any row.
 package jobqueue

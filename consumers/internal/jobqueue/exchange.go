@@ -5,9 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 )
 
 // call is a job that is due.
@@ -23,6 +21,7 @@ type attempt struct {
 	job       jobs.Row
 	verdict   jobs.Verdict
 	keyChange jobs.KeyChange
+	endedAt   time.Time
 }
 
 // demand selects the jobs that may be called next.
@@ -72,11 +71,12 @@ func (s Shard) selectDue(statements *pgx.Batch, now time.Time, d demand, due *[]
 // store stores what has become of jobs. It ignores the result for a job that is no longer the next one of its order
 // key. If a crash of PostgreSQL has brought back an earlier event, the job thus follows that event again.
 func (s Shard) store(statements *pgx.Batch, attempts []attempt, now time.Time) {
-	var doneIDs, endedKeys, continuedKeys []string
+	var endedKeys, continuedKeys []string
+	var done []attempt
 	var changed []jobs.Row
 	for _, a := range attempts {
 		if a.verdict.IsDone() {
-			doneIDs = append(doneIDs, s.idOf(&a.job))
+			done = append(done, a)
 		} else {
 			changed = append(changed, a.job)
 		}
@@ -92,8 +92,8 @@ func (s Shard) store(statements *pgx.Batch, attempts []attempt, now time.Time) {
 	if len(changed) > 0 {
 		s.queue(statements, updateRows, s.argumentsOf(changed)...)
 	}
-	if len(doneIDs) > 0 {
-		s.queue(statements, deleteDone, doneIDs, []string{personal.ForgottenType, aggregates.DeletedType})
+	if len(done) > 0 {
+		s.finish(statements, done)
 	}
 	if len(endedKeys) > 0 {
 		s.queue(statements, promote(givenOrderKeys), endedKeys)
@@ -102,13 +102,6 @@ func (s Shard) store(statements *pgx.Batch, attempts []attempt, now time.Time) {
 		s.queue(statements, restartRetryFor(givenOrderKeys), continuedKeys, now)
 	}
 }
-
-// deleteDone has two exceptions for jobs that are no longer next. A call can succeed after its timeout has made the job
-// dead. And a redo of an earlier event does not repeat the call, unless the call has removed data (the types in $2).
-const deleteDone = `DELETE FROM {meta}.job_queue j WHERE id = ANY ($1) AND CASE
-	WHEN is_next OR state = 'dead' THEN true
-	WHEN state = 'waiting' AND NOT read_again AND type <> ALL ($2) THEN (SELECT bool_and(o.read_again)
-		FROM {meta}.job_queue o WHERE o.order_key = j.order_key AND o.state = 'waiting' AND o.position < j.position) END`
 
 // updateRows compares the shard with IS NOT DISTINCT FROM, so that every plan uses the primary key.
 const updateRows = `UPDATE {meta}.job_queue j SET

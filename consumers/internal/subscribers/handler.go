@@ -52,8 +52,9 @@ type Subscriber struct {
 var errErased = consumers.DeadLetter(personal.ErrErased)
 
 // errSkipped is the result for an event that needs no call, or whose handlers have all returned consumers.ErrSkip. The
-// event is done, but unlike a success, that does not show that its key works.
-var errSkipped = errors.New("the handlers have skipped the event")
+// event is done, but unlike a success, that does not show that its key works. It wraps that error for the dispatcher,
+// which receives the result of a call that has outlasted its timeout.
+var errSkipped = fmt.Errorf("no handler has handled the event: %w", consumers.ErrSkip)
 
 // call calls the handlers for a decoded event. usercode.ResultOf gives the meaning of the error, unless it is
 // errSkipped or errContinues.
@@ -70,10 +71,11 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, isReadA
 		CanWait: s.RetryFor > 0,
 	}
 
-	callHandlers := func(ctx context.Context) (isHandled bool, _ error) {
+	callHandlers := func(ctx context.Context) error {
 		ctx, caused.Cancel = context.WithCancelCause(ctx)
 		defer caused.Cancel(nil)
 
+		isHandled := false
 		for _, handler := range s.On {
 			if handler.Event != codec.Name(body) {
 				continue
@@ -82,23 +84,29 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, isReadA
 			err := handler.Call(ctx, &copied)
 			switch continues := s.RetryFor > 0 && asksToContinue(err); {
 			case caused.Refusal() != nil:
-				return false, resultAfterRefusal(caused.Refusal(), err)
+				return resultAfterRefusal(caused.Refusal(), err)
 			case continues && isHandled:
-				return false, errContinuesAfterHandler
+				return errContinuesAfterHandler
 			case continues:
-				return false, errContinues
+				return errContinues
 			case err != nil && usercode.ResultOf(err) != usercode.Skipped:
-				return false, err
+				return err
 			}
 
 			isHandled = isHandled || err == nil
 		}
 
-		return isHandled, nil
+		if !isHandled {
+			return errSkipped
+		}
+
+		return nil
 	}
 
 	timeout := cmp.Or(s.Timeout, defaultTimeout)
-	isHandled, err := usercode.Call(s.contextFor(ctx, &copied, caused), timeout, callHandlers)
+	_, err := usercode.Call(s.contextFor(ctx, &copied, caused), timeout, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, callHandlers(ctx)
+	})
 	if usercode.IsPanic(err) {
 		s.Log.Error("a subscriber panicked", "consumer", s.Name, "event", copied.ID(), "error", err,
 			usercode.Stack(err))
@@ -110,10 +118,6 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, isReadA
 
 	if errors.Is(err, personal.ErrErased) { // the handler has read a state that a retry cannot bring back
 		return errErased
-	}
-
-	if err == nil && !isHandled {
-		return errSkipped
 	}
 
 	if usercode.ResultOf(err) == usercode.Failed && causation.IsFinal(err) {

@@ -22,7 +22,11 @@ func logged[E proto.Message](name string, handle func(context.Context, *event.Re
 			return err
 		}
 
-		return handle(ctx, e, body)
+		if err := handle(ctx, e, body); err != nil {
+			return err
+		}
+
+		return appendLine(bank.SuccessesFile(os.Getenv(bank.DefectsEnv)), name+" "+e.IdempotencyKey())
 	})
 }
 

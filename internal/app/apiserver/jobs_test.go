@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -58,12 +59,37 @@ func (*fakeJobs) Jobs(_ context.Context, request jobs.ListRequest) (jobs.Page, e
 
 func (*fakeJobs) Job(_ context.Context, id jobs.ID) (jobs.Details, error) {
 	details := jobs.Details{Operations: []jobs.Action{dropOfAll}}
-	if id.Consumer() != "done" {
+	if name, isFinished := strings.CutPrefix(id.Consumer(), "finished"); isFinished {
+		details.Finished = []jobs.Finished{fakeFinished(name)}
+	} else if id.Consumer() != "done" {
 		details.Job = new(fakeJob(id.Consumer()))
 		details.Record = &jobs.Record{Topic: "bank", Key: []byte("k"), Value: []byte("v")}
 	}
 
 	return details, nil
+}
+
+func fakeFinished(name string) jobs.Finished {
+	job := fakeJob(name)
+	return jobs.Finished{ID: job.ID, Subject: job.Subject, Consumer: name, Attempts: 1}
+}
+
+// subscriberJobs are the keys of jobSubjects that can have been finished.
+var subscriberJobs = []string{"acme", "globex", "shared", "unserved"}
+
+func (*fakeJobs) FinishedJobs(_ context.Context, request jobs.FinishedRequest) (jobs.FinishedPage, error) {
+	page := jobs.FinishedPage{Items: []jobs.Finished{}}
+	visible := request.Visible
+	for _, name := range subscriberJobs {
+		address := jobSubjects[name].Address()
+		hasType := visible.AllAggregates || slices.Contains(visible.Aggregates, address.Aggregate)
+		hasTenant := visible.AllTenants || slices.Contains(visible.Tenants, address.Tenant)
+		if hasType && hasTenant && cmp.Or(request.Consumer, name) == name {
+			page.Items = append(page.Items, fakeFinished(name))
+		}
+	}
+
+	return page, nil
 }
 
 func (*fakeJobs) Actions(context.Context, jobs.ActionsRequest) (jobs.ActionPage, error) {
@@ -163,6 +189,39 @@ func TestJobsAreVisibleWithTheirStreams(t *testing.T) {
 	}
 }
 
+func TestFinishedJobsAreVisibleWithTheirStreams(t *testing.T) {
+	for _, c := range []struct {
+		caller, chosenTenant string
+		want                 []string
+	}{
+		{"token", "", subscriberJobs},
+		{"token", "acme", []string{"acme", "shared"}},
+		{"admin", "", []string{"shared"}},
+		{"acme operator", "", []string{"acme"}},
+		{"no history", "", nil},
+	} {
+		t.Run(c.caller+" "+c.chosenTenant, func(t *testing.T) {
+			f := newJobsFixture(t, &fakeJobs{})
+			headers := []string{"Authorization", c.caller}
+			if c.chosenTenant != "" {
+				headers = append(headers, api.TenantHeader, c.chosenTenant)
+			}
+
+			var listed []string
+			body := f.do("GET", "/v1/pipeline/jobs/finished", "", headers...).want(200).body
+			for _, job := range decode[jobs.FinishedPage](t, body).Items {
+				listed = append(listed, job.Consumer)
+			}
+
+			assert.Equal(t, c.want, listed)
+			for _, name := range subscriberJobs {
+				isShown := f.do("GET", showPath("finished"+name), "", headers...).status == http.StatusOK
+				assert.Equal(t, slices.Contains(c.want, name), isShown, name)
+			}
+		})
+	}
+}
+
 func showPath(name string) string { return "/v1/pipeline/jobs/show?id=" + string(jobs.NewID(name, "")) }
 
 func TestJobsHideRecordsAndReasons(t *testing.T) {
@@ -206,6 +265,8 @@ func TestJobRequests(t *testing.T) {
 		{"acme operator", "GET", "/jobs?stream=order/o-1", "", 200, `"total":1`},
 		{"acme operator", "GET", "/jobs?stream=globex/order/o-1", "", 403, ""},
 		{"token", "GET", "/jobs?stream=order/o-1", "", 400, "belong to tenants"},
+		{"acme operator", "GET", "/jobs/finished?stream=globex/order/o-1", "", 403, ""},
+		{"token", "GET", "/jobs/finished?stream=order/o-1", "", 400, "belong to tenants"},
 		{"token", "GET", "/jobs?state=,", "", 400, "state"},
 		{"token", "GET", "/jobs?limit=10001", "", 400, "limit"},
 		{"token", "POST", "/jobs/retry", "{}", 400, jobs.AuthorHeader},

@@ -121,6 +121,7 @@ var operatorRequests = []operatorRequest{
 	{"POST", "/orders/drop-version?version=3", "", "control", "drop {Projection:orders Version:3}"},
 	{"GET", "/jobs?consumer=record", "", "read", `"total":1`},
 	{"GET", "/jobs/show?id=" + string(jobs.NewID("shared", "")), "", "read", "fraud"},
+	{"GET", "/jobs/finished?consumer=shared", "", "read", `"stream":"c-1"`},
 	{"GET", "/operations", "", "read", "fraud"},
 	{"POST", "/jobs/retry", "{}", "repair", `"applied":6`},
 	{"POST", "/jobs/drop", "{}", "control", `"applied":6`},

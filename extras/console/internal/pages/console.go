@@ -127,6 +127,7 @@ func (c *Console) routes() http.Handler {
 	private("POST "+Root+"/pipeline/{name}/{action}", withForm((*call).changeConsumer))
 	private("GET "+Root+"/consumers", (*call).consumers)
 	private("GET "+Root+"/jobs", (*call).jobsPage)
+	private("GET "+Root+"/jobs/finished", (*call).finishedPage)
 	private("GET "+Root+"/jobs/show", (*call).jobPage)
 	private("GET "+Root+"/jobs/plan-redo", withForm((*call).redoPage))
 	private("POST "+Root+"/jobs/plan-redo", withForm((*call).redoPage))

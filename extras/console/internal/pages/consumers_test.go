@@ -209,6 +209,32 @@ func TestTheWorkOfAStream(t *testing.T) {
 		expectPage(t, b.do(r), http.StatusOK, title, "webhooks:b", "&lt;503&gt;", ">17<", "10:05:00")
 	})
 
+	t.Run("a page that is open shows a finished job", func(t *testing.T) {
+		const caveat = "A missing row proves nothing"
+		b := start(t, "auditor")
+		b.api.responses[jobsPath+"/finished"] = `{"items":[]}`
+		b.api.responses["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[]}`
+		expectAbsent(t, b.get(path), caveat)
+
+		b.api.responses[query] = `{"items":[{"name":"payouts","kind":"subscriber"}]}`
+		before := b.get(path)
+		expectPage(t, before, http.StatusOK, "No finished job is recorded", caveat)
+
+		b.api.responses[jobsPath+"/finished?limit=10&stream=order%2Fo-1"] = `{"cursor":"n","items":[` + finishedJob + `]}`
+		r := httptest.NewRequest(http.MethodGet, path, nil)
+		r.Header.Set("If-None-Match", before.header.Get("ETag"))
+		expectPage(t, b.do(r), http.StatusOK, "payouts:d", "10:07:08", "All finished jobs of this stream", caveat)
+	})
+
+	t.Run("finished jobs that cannot be listed do not look absent", func(t *testing.T) {
+		b := start(t, "admin")
+		b.api.responses[query] = `{"items":[{"name":"payouts","kind":"subscriber"}]}`
+		b.api.responses[jobsPath+"/finished"] = `503 {"code":"unavailable"}`
+		p := b.get(path)
+		expectPage(t, p, http.StatusOK, unknown)
+		expectAbsent(t, p, "No finished job")
+	})
+
 	t.Run("the states are distinct", func(t *testing.T) {
 		b := start(t, "admin")
 		b.api.responses[jobs] = `{"total":60,"cursor":"next",

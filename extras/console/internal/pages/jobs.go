@@ -49,23 +49,40 @@ func (c *call) jobsPage() error {
 
 // jobFilter returns the filters in the request's address. Each ticked job is a value of "id".
 func (c *call) jobFilter() url.Values {
-	filter := url.Values{}
-	query := c.r.URL.Query()
-	for _, name := range []string{"id", "consumer", "state", "tenant", "stream", "older", "newer"} {
-		if value := strings.TrimSpace(strings.Join(query[name], ",")); value != "" {
-			filter.Set(name, value)
-		}
-	}
-
-	if text := query.Get("error"); text != "" { // The error of a group must match exactly, also in its spaces.
+	filter := c.filterOf("id", "consumer", "state", "tenant", "stream", "older", "newer")
+	if text := c.r.URL.Query().Get("error"); text != "" { // The error of a group must match exactly, also in its spaces.
 		filter.Set("error", text)
 	}
 
 	return filter
 }
 
+// filterOf returns those of some parameters in the request's address that are not empty.
+func (c *call) filterOf(names ...string) url.Values {
+	filter := url.Values{}
+	query := c.r.URL.Query()
+	for _, name := range names {
+		if value := strings.TrimSpace(strings.Join(query[name], ",")); value != "" {
+			filter.Set(name, value)
+		}
+	}
+
+	return filter
+}
+
 // listJobs requests a page of the jobs that the result of jobFilter selects.
-func (c *call) listJobs(filter url.Values, limit int, cursor string) (list jobs.Page, err error) {
+func (c *call) listJobs(filter url.Values, limit int, cursor string) (list jobs.Page, _ error) {
+	query, err := c.jobsQuery(filter, limit, cursor)
+	if err != nil {
+		return list, err
+	}
+
+	err = c.get(jobsPath+"?"+query.Encode(), &list)
+	return list, err
+}
+
+// jobsQuery returns the API's parameters for a page of jobs or of finished jobs.
+func (c *call) jobsQuery(filter url.Values, limit int, cursor string) (url.Values, error) {
 	query := maps.Clone(filter)
 	for name, nameInAPI := range map[string]string{"older": "before", "newer": "from"} {
 		if !filter.Has(name) {
@@ -74,7 +91,7 @@ func (c *call) listJobs(filter url.Values, limit int, cursor string) (list jobs.
 
 		age, err := time.ParseDuration(filter.Get(name))
 		if err != nil || age < 0 {
-			return list, badRequest("“" + filter.Get(name) + "” is not an age such as 30m or 48h.")
+			return nil, badRequest("“" + filter.Get(name) + "” is not an age such as 30m or 48h.")
 		}
 
 		query.Del(name)
@@ -86,8 +103,7 @@ func (c *call) listJobs(filter url.Values, limit int, cursor string) (list jobs.
 		query.Set("cursor", cursor)
 	}
 
-	err = c.get(jobsPath+"?"+query.Encode(), &list)
-	return list, err
+	return query, nil
 }
 
 // jobPage shows a job with the operations that have applied to it.

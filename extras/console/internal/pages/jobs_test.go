@@ -19,7 +19,9 @@ const (
 		"error":"<it> failed","needsReview":true}`
 	waitingJob = `{"id":"webhooks:b","revision":"r2","consumer":"webhooks","state":"waiting","log":"order","stream":"o-1",
 		"key":"acme","error":"<503>","attempts":17,"dueAt":"2026-05-01T10:05:00Z"}`
-	dropAction = `{"verb":"jobs drop","author":{"claimed":"on-call"},"reason":"<paid> by hand","applied":1,"lost":2}`
+	dropAction  = `{"verb":"jobs drop","author":{"claimed":"on-call"},"reason":"<paid> by hand","applied":1,"lost":2}`
+	finishedJob = `{"id":"payouts:d","consumer":"payouts","log":"order","stream":"o-1","attempts":3,
+		"error":"<timeout>","time":"2026-05-01T10:07:08Z"}`
 	droppedJob = `{"id":"webhooks:c","state":"dropped","log":"order","stream":"o-1","drop":` + dropAction + `}`
 )
 
@@ -87,14 +89,45 @@ func TestListJobs(t *testing.T) {
 	})
 }
 
+func TestListFinishedJobs(t *testing.T) {
+	const caveat = "A missing row proves nothing"
+	start := func(t *testing.T, list string) *fixture {
+		t.Helper()
+		b := newJobsFixture(t, "")
+		b.api.responses[jobsPath+"/finished"] = list
+		return b
+	}
+
+	t.Run("results and the next page", func(t *testing.T) {
+		b := start(t, `{"cursor":"next","items":[`+finishedJob+`,{"skipped":true,"readAgain":true}]}`)
+		expectPage(t, b.get("/console/jobs/finished?tenant=acme"), http.StatusOK, "status succeeded", "10:07:08", ">3<",
+			"&lt;timeout&gt;", "status skipped", "repetition", "/jobs/finished?cursor=next&amp;tenant=acme", caveat)
+	})
+
+	t.Run("every filter reaches the API", func(t *testing.T) {
+		b := start(t, `{"items":[]}`)
+		p := b.get("/console/jobs/finished?id=i&consumer=c&tenant=t&stream=a/b&older=1h&newer=2h&cursor=n")
+		expectPage(t, p, http.StatusOK, "No finished job matches", caveat)
+		assert.Equal(t, jobsPath+"/finished?before=2027-01-15T07%3A00%3A00Z&consumer=c&cursor=n"+
+			"&from=2027-01-15T06%3A00%3A00Z&id=i&limit=50&stream=a%2Fb&tenant=t", lastRequest(t, b).path)
+	})
+
+	t.Run("a wrong filter keeps the form", func(t *testing.T) {
+		p := start(t, `400 {"detail":"Only subscribers."}`).get("/console/jobs/finished?consumer=orders")
+		expectPage(t, p, http.StatusBadRequest, "Only subscribers.", `value="orders"`)
+		expectAbsent(t, p, "No finished job matches")
+	})
+}
+
 func TestShowAJob(t *testing.T) {
 	for name, c := range map[string]struct {
 		details string
 		shown   []string
 	}{
-		"waiting": {`{"job":` + waitingJob + `}`, []string{"acme", ">17<", "10:05:00", "/drop?id=webhooks%3ab"}},
-		"dropped": {`{"job":` + droppedJob + `,"operations":[` + dropAction + `]}`, []string{"on-call (claimed)"}},
-		"done":    {`{"operations":[{"verb":"jobs retry"}]}`, []string{"no longer in the list", "jobs retry"}},
+		"waiting":  {`{"job":` + waitingJob + `}`, []string{"acme", ">17<", "10:05:00", "/drop?id=webhooks%3ab"}},
+		"dropped":  {`{"job":` + droppedJob + `,"operations":[` + dropAction + `]}`, []string{"on-call (claimed)"}},
+		"done":     {`{"operations":[{"verb":"jobs retry"}]}`, []string{"no longer in the list", "jobs retry"}},
+		"finished": {`{"finished":[` + finishedJob + `]}`, []string{"status succeeded", "10:07:08"}},
 		"record": {
 			`{"job":{"state":"dead","partition":1,"offset":40},"record":{"key":"PGI+","value":"/w=="}}`,
 			[]string{"1@40", "&lt;b&gt;", `\xff`},

@@ -220,7 +220,7 @@ func TestTwoVersions(t *testing.T) {
 	}
 }
 
-// A page that is still current is confirmed with four requests. A new event or rejection makes it another one.
+// A page that is still current is confirmed with six requests. A new event or rejection makes it another one.
 func TestNewEventsAppear(t *testing.T) {
 	b := newFixture(t)
 	b.login()
@@ -234,7 +234,7 @@ func TestNewEventsAppear(t *testing.T) {
 		return b.do(r).status
 	}
 	b.api.responses["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[]}`
-	if status := again(); status != 304 || len(b.api.paths()) != 5 {
+	if status := again(); status != 304 || len(b.api.paths()) != 6 {
 		t.Errorf("nothing is new: %d", status)
 	}
 
@@ -911,6 +911,7 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 		"login.go", "provider.go", "links.go", "home.go", "find.go", "commands.go",
 		"streams.go", "related.go", "send.go", "queries.go", "lists.go", "experiments.go", "users.go", "account.go",
 		"consumers.go", "refusals.go", "view.go", "jobs.go", "operations.go", "redo.go", "jobchange.go",
+		"finished.go",
 	} {
 		b, err := os.ReadFile(name)
 		if err != nil {

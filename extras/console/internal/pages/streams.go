@@ -377,7 +377,7 @@ func streamETag(latest int64, rejected []streamRejection, work streamWork) strin
 }
 
 // respondIfUnchanged responds with 304 Not Modified and returns true if the request's ETag is still current. The check
-// takes at most five requests, whereas rendering the page takes many.
+// takes at most six requests, whereas rendering the page takes many.
 func (c *call) respondIfUnchanged(agg *aggregate, id, path string) bool {
 	tag := c.r.Header.Get("If-None-Match")
 	var latest int64

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -84,6 +85,8 @@ func parseViews() (views, error) {
 		"device": deviceName,
 		"brief":  briefReason,
 		"dict":   dict,
+		// The command line and the API's document have the same text.
+		"finishedCaveat": func() string { return jobs.FinishedCaveat },
 	}
 	shared := []string{"templates/layout.html", "templates/parts.html", "templates/jobparts.html"}
 	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, shared...)

@@ -9,12 +9,15 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-// streamWork says what consumers have not done for one stream, and which deadlines can apply to the stream.
+// streamWork says what consumers have and have not done for one stream, and which deadlines can apply to the stream.
 type streamWork struct {
-	Jobs      jobs.Page
+	Jobs jobs.Page
+	// Finished is nil if it could not be listed, or if it is empty and no subscriber reads the stream's log.
+	Finished  *jobs.FinishedPage
 	Paused    []pausedConsumer
 	Deadlines []streamDeadline
 	// Unknown is true if the API could not measure the consumers, or could not list the jobs.
@@ -30,6 +33,9 @@ type pausedConsumer struct {
 // workTimeout keeps the page of a stream usable during an outage of Kafka, which the rest of the page does not need.
 const workTimeout = 2 * time.Second
 
+// finishedPerStream limits the finished jobs on the page of a stream.
+const finishedPerStream = 10
+
 // workOf returns the work of a stream. path is the stream's path in the API. The result is empty for users who may not
 // see the pipeline. Call it within concurrently, because it replaces the call's request.
 func (c *call) workOf(agg *aggregate, id, path string) (work streamWork) {
@@ -43,11 +49,18 @@ func (c *call) workOf(agg *aggregate, id, path string) (work streamWork) {
 	c.r = original.WithContext(ctx)
 	defer func() { c.r = original }()
 
-	// The jobs are read last, because an event moves from the log to the jobs.
+	// An event moves from the log to the jobs, and then to the finished jobs, so they are read in this order.
+	filter := url.Values{"stream": {agg.Name + "/" + id}}
 	consumers, consumersErr := c.consumersOf(agg, id, path)
-	list, jobsErr := c.listJobs(url.Values{"stream": {agg.Name + "/" + id}}, jobs.DefaultLimit, "")
+	list, jobsErr := c.listJobs(filter, jobs.DefaultLimit, "")
+	finished, finishedErr := c.listFinished(filter, finishedPerStream, "")
 	work.Jobs = list
-	work.Unknown = errors.Join(ignoreRejection(consumersErr), ignoreRejection(jobsErr)) != nil
+	if finishedErr == nil && (len(finished.Items) > 0 || slices.ContainsFunc(consumers, isSubscriber)) {
+		work.Finished = &finished
+	}
+
+	work.Unknown = errors.Join(
+		ignoreRejection(consumersErr), ignoreRejection(jobsErr), ignoreRejection(finishedErr)) != nil
 	for _, item := range consumers {
 		if deadline, ok := deadlineOf(item, agg); ok {
 			work.Deadlines = append(work.Deadlines, deadline)
@@ -60,6 +73,8 @@ func (c *call) workOf(agg *aggregate, id, path string) (work streamWork) {
 
 	return work
 }
+
+func isSubscriber(item *consumer) bool { return item.Kind == string(consumerinfo.Subscriber) }
 
 // consumersOf returns the consumers that read the log of a stream.
 func (c *call) consumersOf(agg *aggregate, id, path string) ([]*consumer, error) {

@@ -52,6 +52,7 @@ routes:
   - {get: /v1/pipeline/operations, backend: api, limits: [requests]}
   - {get: /v1/pipeline/jobs, backend: api, limits: [requests], timeout: 80s}
   - {get: /v1/pipeline/jobs/show, backend: api, limits: [requests]}
+  - {get: /v1/pipeline/jobs/finished, backend: api, limits: [requests]}
   - {post: /v1/pipeline/jobs/retry, backend: api, limits: [requests], timeout: 80s, max_body: 8MiB, audit: true}
   - {post: /v1/pipeline/jobs/drop, backend: api, limits: [requests], timeout: 80s, max_body: 8MiB, audit: true}
   - {post: /v1/pipeline/jobs/plan-redo, backend: api, limits: [requests], timeout: 80s, max_body: 8MiB, audit: true}

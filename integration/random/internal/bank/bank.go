@@ -76,6 +76,10 @@ const Disputed = "/disputed"
 // webhooks.
 func CallsFile(dir string) string { return filepath.Join(dir, "calls") }
 
+// SuccessesFile returns the path of a file with a line "CONSUMER IDEMPOTENCY-KEY" for each call in the [CallsFile] that
+// has succeeded.
+func SuccessesFile(dir string) string { return filepath.Join(dir, "successes") }
+
 // ContactsFile returns the path of a file with a [ContactChange] in each line, as JSON.
 func ContactsFile(dir string) string { return filepath.Join(dir, "contacts") }
 

@@ -1,0 +1,49 @@
+package pages
+
+import (
+	"errors"
+	"net/url"
+
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// finishedData is the data of the page of finished jobs.
+type finishedData struct {
+	jobs.FinishedPage
+	// Filter contains the page's filters that are not empty.
+	Filter  url.Values
+	Problem *problem
+}
+
+// Link returns the address of a page with the same filter. pairs are the names and values of further parameters.
+func (d *finishedData) Link(path string, pairs ...string) string {
+	return linkWith(path, d.Filter, pairs)
+}
+
+// finishedPage shows the jobs that subscribers have finished.
+func (c *call) finishedPage() error {
+	data := &finishedData{Filter: c.filterOf("id", "consumer", "tenant", "stream", "older", "newer")}
+	result := page{Title: "Finished jobs", Active: "jobs", Data: data}
+
+	var err error
+	data.FinishedPage, err = c.listFinished(data.Filter, jobs.DefaultLimit, c.r.URL.Query().Get("cursor"))
+	if ignoreRejection(err) != nil {
+		return err
+	}
+	if errors.As(err, &data.Problem) {
+		result.Status = data.Problem.Status
+	}
+
+	return c.render("finished", result)
+}
+
+// listFinished requests a page of the finished jobs that a filter selects.
+func (c *call) listFinished(filter url.Values, limit int, cursor string) (list jobs.FinishedPage, _ error) {
+	query, err := c.jobsQuery(filter, limit, cursor)
+	if err != nil {
+		return list, err
+	}
+
+	err = c.get(jobsPath+"/finished?"+query.Encode(), &list)
+	return list, err
+}
