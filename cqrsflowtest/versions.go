@@ -65,7 +65,7 @@ const (
 
 Make these changes, and %[3]s.
 If the application has never been deployed, you can instead delete %[1]s before you do that.
-If only its latest changes have never been deployed, restore the file from the commit that was deployed last.`
+If only its latest changes have never been deployed, restore the file from the commit that was deployed last`
 )
 
 // checkVersions does the work of GoldenVersions.
