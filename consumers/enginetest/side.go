@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
@@ -329,6 +330,22 @@ func (s *Side) DeadLetter(projection, aggregate, stream string) {
 		},
 	}
 	s.apply(projection, b)
+}
+
+// Size returns the numbers of rows in the tables of a projection.
+func (s *Side) Size(projection string) operator.Size {
+	s.t.Helper()
+	versions, err := s.store.Versions(s.model(projection))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+
+	size, err := versions.Size(s.t.Context())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+
+	return size
 }
 
 // MarkFilled records that a read model has caught up with the log for the first time.

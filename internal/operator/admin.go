@@ -24,6 +24,7 @@ type Admin interface {
 	RollBack(context.Context, VersionRequest) (VersionResult, error)
 	CancelRebuild(context.Context, VersionRequest) (VersionResult, error)
 	DropVersion(context.Context, VersionRequest) (VersionResult, error)
+	Size(context.Context, VersionRequest) (Size, error)
 	CountRows(context.Context, VersionRequest) ([]RowCount, error)
 
 	Jobs(context.Context, jobs.ListRequest) (jobs.Page, error)

@@ -43,7 +43,9 @@ type FollowedStore struct {
 type FlowPartition struct {
 	Partition int32  `json:"partition"`
 	Owner     string `json:"owner,omitempty" doc:"The process that consumes the partition. Absent if there is none, and the word unknown if Kafka cannot tell."`
-	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet, or -1 if it is unknown."`
+	Offset    int64  `json:"offset" doc:"The offset of the next record to process, or -1 if it is unknown."`
+	End       int64  `json:"end" doc:"The offset after the last committed record, or -1 if it is unknown."`
+	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet, or -1 if it is unknown. It is 0 if only transaction markers are left."`
 }
 
 // UnsuccessfulCommand summarizes a command that was not accepted.

@@ -77,6 +77,20 @@ type RowCount struct {
 	FormerVersion int    `json:"formerVersion"`
 }
 
+// Size is the response to GET /v1/pipeline/{consumer}/size. It describes the active version of a read model, with the
+// data of all tenants.
+type Size struct {
+	Tables    []TableSize `json:"tables,omitempty" doc:"The tables of a projection." nullable:"false"`
+	Index     string      `json:"index,omitempty" doc:"The name of a search index in Elasticsearch."`
+	Documents *Count      `json:"documents,omitempty" doc:"Number of documents that searches can find in that index."`
+}
+
+// TableSize is the number of rows of a table.
+type TableSize struct {
+	Table string `json:"table" doc:"The name of the table, with its schema." example:"cqrsflow_orders_v1.states"`
+	Rows  Count  `json:"rows"`
+}
+
 // ExplainNewDeadLetters returns the reason why a version with NewDeadLetters does not become active.
 func ExplainNewDeadLetters(projection string, count int) error {
 	return fmt.Errorf("the new version of %[1]s waits for an operator, because it has dead letters that the active "+

@@ -113,6 +113,11 @@ func historyRoutes(queries *httpapi.Handler) (routes documents.Operations) {
 		Query:  httpapi.RelatedParams,
 		Handle: queries.ListRelated,
 	})
+	routes.Add(documents.DescribeSummary, api.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/events/summary",
+		Handle: queries.GetSummary,
+	})
 	routes.Add(documents.DescribeRefusals, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/refusals",

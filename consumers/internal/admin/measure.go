@@ -254,33 +254,43 @@ func (m *Measurement) Lag(ctx context.Context, groupID, topic string) ([]operato
 	offsetsErr := m.checkOffsets(groupID)
 	firstErr := cmp.Or(offsetsErr, m.groups[groupID].err)
 	for _, number := range slices.Sorted(maps.Keys(m.Ends[topic])) {
-		partition := operator.FlowPartition{
-			Partition: number,
-			Owner:     m.groups[groupID].ownerOf(topic, number),
-			Lag:       operator.Unknown,
-		}
+		next := int64(operator.Unknown)
 		if offsetsErr == nil {
 			committed, _ := m.offsets[groupID].Fetched.Lookup(topic, number)
-			key := groupPartition{group: groupID, topic: topic, partition: number}
-			lag, err := m.lagFrom(ctx, key, max(0, committed.At))
-			partition.Lag = lag
-			firstErr = cmp.Or(firstErr, err)
+			next = max(0, committed.At)
 		}
 
+		partition, err := m.partitionAt(ctx, groupPartition{group: groupID, topic: topic, partition: number}, next)
 		partitions = append(partitions, partition)
+		firstErr = cmp.Or(firstErr, err)
 	}
 
 	return partitions, firstErr
 }
 
-// lagFrom returns the lag of a group that continues at an offset. With an error, it returns operator.Unknown.
-func (m *Measurement) lagFrom(ctx context.Context, key groupPartition, next int64) (int64, error) {
+// partitionAt returns the status of a partition in which a group continues at the offset next, which may be
+// operator.Unknown. The error is the reason why the end is unknown.
+func (m *Measurement) partitionAt(
+	ctx context.Context, key groupPartition, next int64,
+) (operator.FlowPartition, error) {
+	partition := operator.FlowPartition{
+		Partition: key.partition,
+		Owner:     m.groups[key.group].ownerOf(key.topic, key.partition),
+		Offset:    next,
+		End:       operator.Unknown,
+		Lag:       operator.Unknown,
+	}
 	end, err := m.endOf(key.topic, key.partition)
 	if err != nil {
-		return operator.Unknown, err
+		return partition, err
 	}
 
-	return m.admin.lags.count(ctx, m.admin.Client, key, next, end), nil
+	partition.End = end
+	if next != operator.Unknown {
+		partition.Lag = m.admin.lags.count(ctx, m.admin.Client, key, next, end)
+	}
+
+	return partition, nil
 }
 
 // Statuses returns the statuses of the consumers in the scope. It measures them concurrently, because each may have to
@@ -383,8 +393,12 @@ func (m *Measurement) addDeclaredInputs(consumer Consumer, status *operator.Cons
 	reader, isReader := consumer.(logReader)
 	for _, log := range m.admin.Logs {
 		if isReader && reader.readsLog(log) {
-			input := operator.ConsumerOf{Aggregate: log, Lag: status.Lag, Partitions: []operator.FlowPartition{}}
-			status.Reads = append(status.Reads, input)
+			status.Reads = append(status.Reads, operator.ConsumerOf{
+				Aggregate:  log,
+				Topic:      m.topicsOf(log).Events,
+				Lag:        status.Lag,
+				Partitions: []operator.FlowPartition{},
+			})
 		}
 	}
 }
@@ -415,9 +429,9 @@ func setCounts(status *operator.ConsumerStatus, counts jobs.Counts) {
 	status.DeadLettered = counts.Dead
 }
 
-// newInput returns the progress of a consumer in one of the logs that it reads.
-func newInput(aggregate string, partitions []operator.FlowPartition) operator.ConsumerOf {
-	return operator.ConsumerOf{Aggregate: aggregate, Lag: TotalLag(partitions), Partitions: partitions}
+// newInput returns the progress of a consumer in one of the topics that it reads.
+func newInput(aggregate, topic string, partitions []operator.FlowPartition) operator.ConsumerOf {
+	return operator.ConsumerOf{Aggregate: aggregate, Topic: topic, Lag: TotalLag(partitions), Partitions: partitions}
 }
 
 // Followers returns the command processors that follow all partitions, by name, each with its cold stores. The scope

@@ -56,7 +56,10 @@ func TestAPartitionWithoutAnEndDoesNotLookEmpty(t *testing.T) {
 			kafka.Cluster.Fault(fault)
 			m := measureLog(t, kafka, "order")
 
-			want := []operator.FlowPartition{{Partition: 0, Lag: 0}, {Partition: 1, Lag: operator.Unknown}}
+			want := []operator.FlowPartition{
+				{Partition: 0},
+				{Partition: 1, End: operator.Unknown, Lag: operator.Unknown},
+			}
 			status := m.Statuses(t.Context())[0]
 			assert.Equal(t, want, status.Reads[0].Partitions)
 			assert.EqualValues(t, operator.Unknown, status.Lag)
@@ -79,11 +82,54 @@ func TestAConsumerWithoutPositionsNamesItsLogs(t *testing.T) {
 			m := &Measurement{admin: admin, state: &consumerstate.State{}, progressErr: progressErr}
 			m.Consumers = []Consumer{admin.NewVersioned(consumerinfo.Index, nil, cfg)}
 
-			want := operator.ConsumerOf{Aggregate: "order", Lag: operator.Unknown}
+			want := operator.ConsumerOf{Aggregate: "order", Topic: "cqrsflow.order.events", Lag: operator.Unknown}
 			want.Partitions = []operator.FlowPartition{}
 			assert.Equal(t, []operator.ConsumerOf{want}, m.Statuses(t.Context())[0].Reads)
 		})
 	}
+}
+
+func TestAStatusHasTheOffsetsOfEachTopic(t *testing.T) {
+	topics := topology.TopicsOf("", "order")
+	m := measureLog(t, logtest.New(t, 1, "order"), "order")
+	events := postgres.Progress{
+		Consumer: "orders", Version: 3, SchemaVersion: 7, State: operator.VersionActive,
+		Aggregate: "order", Source: readmodel.Events, Next: 40,
+	}
+	outcomes := events
+	outcomes.Source = readmodel.Outcomes
+	outcomes.Next = 5
+	building := events
+	building.Version = 4
+	building.State = operator.VersionBuilding
+	m.progress = []postgres.Progress{outcomes, events, building}
+	m.Ends = kadm.ListedOffsets{topics.Events: {0: {Offset: 1000}}, topics.Outcomes: {0: {Offset: 5}}}
+	group := consumerinfo.GroupID("", "orders", 3)
+
+	status := m.Statuses(t.Context())[0]
+
+	assert.Equal(t, group, status.Group)
+	assert.Equal(t, 3, status.Version)
+	assert.Equal(t, 7, status.SchemaVersion)
+	assert.Equal(t, []operator.ConsumerOf{
+		{
+			Aggregate: "order", Topic: topics.Events, Lag: 960,
+			Partitions: []operator.FlowPartition{{Offset: 40, End: 1000, Lag: 960}},
+		},
+		{Aggregate: "order", Topic: topics.Outcomes, Partitions: []operator.FlowPartition{{Offset: 5, End: 5}}},
+	}, status.Reads)
+}
+
+func TestAPartitionWithoutACheckpointHasALag(t *testing.T) {
+	m := measureLog(t, logtest.New(t, 2, "order"), "order")
+	m.Consumers[0].(*Versioned).Runner.Aggregates = map[string]*aggregates.Type{"order": {}}
+	m.progress = m.progress[:1]
+	m.Ends[topology.TopicsOf("", "order").Events][1] = kadm.ListedOffset{Offset: 500}
+
+	status := m.Statuses(t.Context())[0]
+
+	assert.Equal(t, []operator.FlowPartition{{}, {Partition: 1, End: 500, Lag: 500}}, status.Reads[0].Partitions)
+	assert.EqualValues(t, 500, status.Lag)
 }
 
 func TestAMissingTopicDoesNotHideTheOthers(t *testing.T) {
@@ -107,7 +153,8 @@ func TestAGroupWithoutACoordinatorDoesNotLookStopped(t *testing.T) {
 
 	partitions, err := m.Lag(t.Context(), "other", topology.TopicsOf("", "order").Events)
 	require.Error(t, err)
-	assert.Equal(t, []operator.FlowPartition{{Owner: operator.UnknownOwner, Lag: operator.Unknown}}, partitions)
+	want := operator.FlowPartition{Owner: operator.UnknownOwner, Offset: operator.Unknown, Lag: operator.Unknown}
+	assert.Equal(t, []operator.FlowPartition{want}, partitions)
 }
 
 func TestAConsumerWithoutAPositionHasNotCaughtUp(t *testing.T) {

@@ -61,7 +61,7 @@ func (t *Transactional) readsLog(log string) bool { return t.reactor.Reads()[log
 // Status implements Consumer.
 func (t *Transactional) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	group := t.reactor.Group()
-	status := operator.ConsumerStatus{Running: m.groups[group].members > 0, Topic: t.reactor.Topic()}
+	status := operator.ConsumerStatus{Running: m.groups[group].members > 0, Topic: t.reactor.Topic(), Group: group}
 	if m.groups[group].err != nil {
 		status.State = operator.StateUnknown
 	}
@@ -75,7 +75,7 @@ func (t *Transactional) Status(ctx context.Context, m *Measurement) (operator.Co
 		topic := m.topicsOf(log).Events
 		if _, readsTopic := m.offsets[group].Fetched[topic]; readsTopic {
 			partitions, err := m.Lag(ctx, group, topic)
-			status.Reads = append(status.Reads, newInput(log, partitions))
+			status.Reads = append(status.Reads, newInput(log, topic, partitions))
 			lagErr = cmp.Or(lagErr, err)
 		}
 	}

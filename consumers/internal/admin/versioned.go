@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
@@ -131,10 +130,10 @@ func (s *Versioned) addJobs(ctx context.Context, m *Measurement, status *operato
 	return err
 }
 
-// addProgress sets the fields Running, Reads, Rebuild and Problem. The error explains those that are unknown.
+// addProgress sets the fields Running, Group, Reads, Rebuild and Problem, and the versions. The error explains those
+// that are unknown.
 func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *operator.ConsumerStatus) (err error) {
-	// A partition's lag is the sum over its sources, events and outcomes.
-	byAggregate := map[string]map[int32]operator.FlowPartition{}
+	byTopic := map[string][]operator.FlowPartition{}
 	for _, progress := range m.progress {
 		if progress.Consumer != s.Name() {
 			continue
@@ -168,32 +167,59 @@ func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *ope
 			continue
 		}
 
+		status.Group = s.groupID(progress.Version)
+		if s.kind.IsReadModel() {
+			status.Version = progress.Version
+			status.SchemaVersion = progress.SchemaVersion
+		}
+
 		// The aggregate is empty if the version has no checkpoints yet.
 		if progress.Aggregate == "" {
 			continue
 		}
 
-		if byAggregate[progress.Aggregate] == nil {
-			byAggregate[progress.Aggregate] = map[int32]operator.FlowPartition{}
-		}
+		key := groupPartition{group: status.Group, topic: topic, partition: progress.Partition}
+		partition, _ := m.partitionAt(ctx, key, progress.Next) // The error is endErr.
+		byTopic[topic] = append(byTopic[topic], partition)
+	}
 
-		key := groupPartition{group: group.id, topic: topic, partition: progress.Partition}
-		partition := byAggregate[progress.Aggregate][progress.Partition]
-		partition.Partition = progress.Partition
-		partition.Owner = cmp.Or(partition.Owner, group.ownerOf(topic, progress.Partition))
-		lag, _ := m.lagFrom(ctx, key, progress.Next) // The error is endErr.
-		partition.Lag = operator.Sum(partition.Lag, lag)
-		byAggregate[progress.Aggregate][progress.Partition] = partition
+	// A subscriber without any checkpoint has yet to decide where it begins.
+	if len(byTopic) > 0 || (status.Running && status.Version > 0) {
+		err = cmp.Or(err, s.addUnreadPartitions(ctx, m, status.Group, byTopic))
 	}
 
 	for _, log := range s.admin.Logs {
-		partitions := slices.SortedFunc(maps.Values(byAggregate[log]), comparePartitions)
-		if len(partitions) > 0 {
-			status.Reads = append(status.Reads, newInput(log, partitions))
+		topics := m.topicsOf(log)
+		for _, topic := range []string{topics.Events, topics.Outcomes} {
+			if partitions := byTopic[topic]; len(partitions) > 0 {
+				slices.SortFunc(partitions, comparePartitions)
+				status.Reads = append(status.Reads, newInput(log, topic, partitions))
+			}
 		}
 	}
 
 	return err
+}
+
+// addUnreadPartitions adds the partitions without a checkpoint, which is only stored with the first batch. The error
+// explains those whose end is unknown.
+func (s *Versioned) addUnreadPartitions(
+	ctx context.Context, m *Measurement, groupID string, byTopic map[string][]operator.FlowPartition,
+) (firstErr error) {
+	for _, topic := range s.Runner.Topics() {
+		for number := range m.Ends[topic] {
+			hasNumber := func(partition operator.FlowPartition) bool { return partition.Partition == number }
+			if number == wholeTopic || slices.ContainsFunc(byTopic[topic], hasNumber) {
+				continue
+			}
+
+			partition, err := m.partitionAt(ctx, groupPartition{group: groupID, topic: topic, partition: number}, 0)
+			byTopic[topic] = append(byTopic[topic], partition)
+			firstErr = cmp.Or(firstErr, err)
+		}
+	}
+
+	return firstErr
 }
 
 // belongsToAnotherRelease reports whether the program has the consumer, but cannot update this version of it.

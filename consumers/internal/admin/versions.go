@@ -250,6 +250,27 @@ func (a *Admin) CountRows(ctx context.Context, request operator.VersionRequest) 
 	return a.Store.Counts(ctx, request.Projection)
 }
 
+// sizer is a rebuild.Store that has rows or documents.
+type sizer interface {
+	Size(ctx context.Context) (operator.Size, error)
+}
+
+// Size returns the numbers of rows or documents in the active version of a read model. Unlike CountRows, it is cheap
+// enough to call often, because it estimates large tables.
+func (a *Admin) Size(ctx context.Context, request operator.VersionRequest) (operator.Size, error) {
+	projection, err := a.ReadModel(request.Projection)
+	if err != nil {
+		return operator.Size{}, err
+	}
+
+	store, ok := projection.Store.(sizer)
+	if !ok {
+		return operator.Size{}, nil
+	}
+
+	return store.Size(ctx)
+}
+
 // DropVersion drops one retired version of a projection.
 func (a *Admin) DropVersion(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	projection, err := a.ReadModel(request.Projection)

@@ -76,13 +76,16 @@ func (Model) Views() map[string]string {
 // Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
 // transactions also by target. Outcomes without events are indexed by stream and command. Unsuccessful outcomes, whose
 // "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
-// DeleteExpired uses the index by age.
+// DeleteExpired uses the index by age, and readstore.History.Summary uses the indexes whose names end in "summary".
 func (Model) Indexes() map[string]string {
 	return map[string]string{
 		"events_causation":   "events (causation_id)",
 		"events_correlation": "events (correlation_id) WHERE correlation_id IS NOT NULL",
 		"events_origin":      "events (origin) WHERE origin IS NOT NULL",
 		"events_subject":     "events (subject_aggregate, subject_stream, tenant) WHERE transaction IS NOT NULL",
+		"events_summary":     "events (aggregate, tenant, recorded_time)",
+		"streams_summary":    "events (aggregate, tenant, event_offset) WHERE version = 1",
+		"eventless_summary":  "eventless (aggregate, tenant, kind)",
 		"eventless_origin":   "eventless (origin) WHERE origin IS NOT NULL AND kind > 1",
 		"eventless_command":  "eventless (aggregate, stream, tenant, command_id)",
 		"eventless_reactor":  "eventless (reactor, recorded_time) WHERE reactor IS NOT NULL",

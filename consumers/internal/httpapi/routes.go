@@ -90,6 +90,14 @@ var routes = []route{
 			"caught up.",
 	},
 	{
+		method: http.MethodGet, path: "/{consumer}/size",
+		permission: permissionRead,
+		endpoint:   withoutBody((*handler).size),
+		id:         "getReadModelSize", summary: "Get the size of a read model",
+		about: "The numbers of rows or documents in the active version. Large tables are estimated. The numbers " +
+			"cover all streams and tenants, so the response is empty unless the caller also has pipeline.repair.",
+	},
+	{
 		method: http.MethodGet, path: "/{consumer}/row-counts",
 		permission: permissionRepair,
 		endpoint:   withoutBody((*handler).countRows),

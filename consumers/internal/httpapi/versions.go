@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -24,6 +25,16 @@ func (h *handler) listVersions(ctx context.Context, _ *api.Call) (operator.Versi
 	}
 
 	return operator.VersionList{Items: orEmpty(versions)}, err
+}
+
+// size requires the same permission as countRows. It responds to other callers with an empty size instead of a denial,
+// because the console polls it, and each denial adds a line to the audit log.
+func (h *handler) size(ctx context.Context, call *api.Call) (operator.Size, error) {
+	if !h.access.Scope(principal.FromContext(ctx), permissionRepair).IsAll() {
+		return operator.Size{}, nil
+	}
+
+	return h.Admin.Size(ctx, operator.VersionRequest{Projection: call.Vars["consumer"]})
 }
 
 func (h *handler) countRows(ctx context.Context, call *api.Call) (operator.RowCountList, error) {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -32,7 +30,7 @@ func (m *Monitor) measure(ctx context.Context) (*operator.PipelineStatus, error)
 	}
 
 	status.Consumers = measurement.Statuses(ctx)
-	m.addRates(status, measurement.Ends)
+	m.addRates(status)
 	return status, nil
 }
 
@@ -103,12 +101,12 @@ func followedStores(
 }
 
 // addRates sets each consumer's rate since the last measurement, and the delay until its data can be read.
-func (m *Monitor) addRates(status *operator.PipelineStatus, ends kadm.ListedOffsets) {
+func (m *Monitor) addRates(status *operator.PipelineStatus) {
 	processed := map[string]int64{}
 	for i := range status.Consumers {
 		consumer := &status.Consumers[i]
 		if consumer.Lag != operator.Unknown {
-			processed[consumer.Name] = m.processedBy(consumer, ends)
+			processed[consumer.Name] = processedBy(consumer)
 		}
 
 		now, isKnown := processed[consumer.Name]
@@ -127,8 +125,8 @@ func (m *Monitor) addRates(status *operator.PipelineStatus, ends kadm.ListedOffs
 	m.processed = processed
 }
 
-// processedBy returns how many offsets a consumer has passed. ends are those of the events topics.
-func (m *Monitor) processedBy(consumer *operator.ConsumerStatus, ends kadm.ListedOffsets) int64 {
+// processedBy returns how many offsets a consumer has passed.
+func processedBy(consumer *operator.ConsumerStatus) int64 {
 	if consumer.Inbound != nil {
 		return consumer.Inbound.Read
 	}
@@ -136,12 +134,9 @@ func (m *Monitor) processedBy(consumer *operator.ConsumerStatus, ends kadm.Liste
 	// A consumer without partitions, such as a deadline, processes no records.
 	var processed int64
 	for _, input := range consumer.Reads {
-		topic := m.topicsOf(input.Aggregate).Events
 		for _, partition := range input.Partitions {
-			processed += ends[topic][partition.Partition].Offset
+			processed += partition.End - partition.Lag
 		}
-
-		processed -= input.Lag
 	}
 
 	return processed

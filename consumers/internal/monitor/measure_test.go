@@ -4,9 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -22,15 +20,10 @@ func TestFollowedStores(t *testing.T) {
 }
 
 func TestProcessedBy(t *testing.T) {
-	admin := &admin.Admin{}
-	admin.Prefix = "shop"
-	monitor := New(admin, nil)
-	ends := kadm.ListedOffsets{"shop.order.events": {0: {Offset: 10}, 1: {Offset: 20}}}
-
-	partitions := []operator.FlowPartition{{Partition: 0}, {Partition: 1}}
+	partitions := []operator.FlowPartition{{Partition: 0, End: 10, Lag: 4}, {Partition: 1, End: 20}}
 	list := &operator.ConsumerStatus{Reads: []operator.ConsumerOf{{Aggregate: "order", Lag: 4, Partitions: partitions}}}
-	assert.EqualValues(t, 26, monitor.processedBy(list, ends))
+	assert.EqualValues(t, 26, processedBy(list))
 
 	deadline := &operator.ConsumerStatus{Reads: []operator.ConsumerOf{{Aggregate: "order"}}}
-	assert.Zero(t, monitor.processedBy(deadline, ends))
+	assert.Zero(t, processedBy(deadline))
 }

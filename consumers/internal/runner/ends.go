@@ -51,6 +51,11 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 	return out, nil
 }
 
+// Topics returns the names of the topics that the projection reads.
+func (c Config) Topics() []string {
+	return slices.Collect(maps.Keys(c.withDefaults().partitionsByTopic()))
+}
+
 // partitionsByTopic returns a Partition without a number for each topic that the projection reads.
 func (c Config) partitionsByTopic() map[string]readmodel.Partition {
 	partitions := map[string]readmodel.Partition{}

@@ -391,6 +391,15 @@ func (h *history) Outcome(context.Context, string, event.StreamID, readstore.Att
 	return h.outcome, h.err
 }
 
+// Summary returns totals without numbers for the requested types.
+func (h *history) Summary(_ context.Context, types []*aggregates.Type) (summary readstore.Summary, _ error) {
+	for _, typ := range types {
+		summary.Totals = append(summary.Totals, readstore.Totals{Aggregate: typ.Name})
+	}
+
+	return summary, nil
+}
+
 func (h *history) Refusals(context.Context, readstore.RefusalFilter) (readstore.Refusals, error) {
 	return readstore.Refusals{}, h.err
 }

@@ -67,6 +67,11 @@ func (e *echoAdmin) ListVersions(ctx context.Context) ([]operator.ProjectionVers
 	return []operator.ProjectionVersion{{Projection: text, State: operator.VersionActive}}, err
 }
 
+func (e *echoAdmin) Size(ctx context.Context, request operator.VersionRequest) (operator.Size, error) {
+	text, err := e.echo(ctx, request)
+	return operator.Size{Index: text}, err
+}
+
 func (e *echoAdmin) CountRows(ctx context.Context, request operator.VersionRequest) ([]operator.RowCount, error) {
 	text, err := e.echo(ctx, request)
 	return []operator.RowCount{{Table: text}}, err
@@ -115,6 +120,7 @@ var operatorRequests = []operatorRequest{
 	{"POST", "/mails/seek?to=end&all=true", "", "control", "To:end All:true Yes:false"},
 	{"GET", "/versions", "", "read", `"state":"active"`},
 	{"POST", "/orders/rebuild", "", "repair", "rebuild {Projection:orders"},
+	{"GET", "/orders/size", "", "read", "{Projection:orders"},
 	{"GET", "/orders/row-counts", "", "repair", "{Projection:orders"},
 	{"POST", "/orders/rollback", "", "control", "rollback {Projection:orders"},
 	{"POST", "/orders/cancel-rebuild", "", "control", "cancel {Projection:orders"},
@@ -241,6 +247,15 @@ func TestPublicPortNeedsAPermissionForEachRoute(t *testing.T) {
 
 		p.onPublicPort(r, "").want(http.StatusUnauthorized)
 	}
+}
+
+func TestTheSizeOfAReadModelNeedsThePermissionToRepair(t *testing.T) {
+	p := newBothPorts(t)
+	size := operatorRequest{method: "GET", path: "/orders/size"}
+
+	assert.JSONEq(t, `{}`, p.onPublicPort(size, "auditor").want(http.StatusOK).body)
+	assert.Zero(t, p.admin.calls)
+	assert.Contains(t, p.onPublicPort(size, "admin").want(http.StatusOK).body, "{Projection:orders")
 }
 
 func TestUsersSeeLessThanTheOperatorsToken(t *testing.T) {

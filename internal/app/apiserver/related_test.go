@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -66,4 +68,18 @@ func TestRelatedOfWhatMayBeSeen(t *testing.T) {
 	if want := []string{"x", "", "order"}; !slices.Equal(f.history.related, want) {
 		t.Errorf("requested %q, want %q", f.history.related, want)
 	}
+}
+
+func TestTheSummaryCoversOnlyWholeHistories(t *testing.T) {
+	f := guarded(t,
+		`@id("clerks-look-back") permit (principal in Role::"clerk", action == Action::"orders.history", resource);`,
+		`@id("owners-look-back") permit (principal in Role::"customer", action == Action::"orders.history", resource)
+			when { resource.owner == principal };`)
+
+	ofClerk := decode[api.EventSummary](t, f.as("cleo/clerk", http.MethodGet, "/v1/events/summary", "").want(200).body)
+	assert.Equal(t, []api.AggregateTotals{{Aggregate: "order"}}, ofClerk.Totals)
+
+	ofCustomer := f.as("ada/customer", http.MethodGet, "/v1/events/summary", "").want(200)
+	assert.JSONEq(t, `{"totals":[],"latest":[]}`, ofCustomer.body)
+	assert.NotContains(t, f.log.String(), "msg=denied")
 }

@@ -95,6 +95,30 @@ type RelatedList struct {
 	Cursor       string           `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
+// EventSummary says what has happened in the aggregate types whose whole history the caller may see.
+type EventSummary struct {
+	Totals []AggregateTotals `json:"totals" nullable:"false"`
+	Latest []LatestEvent     `json:"latest" doc:"At most ten events, the latest first. Deleted streams are left out." nullable:"false"`
+}
+
+// AggregateTotals are the numbers of one aggregate type, including its deleted streams.
+type AggregateTotals struct {
+	Aggregate string         `json:"aggregate" example:"order"`
+	Streams   operator.Count `json:"streams"`
+	Events    operator.Count `json:"events"`
+	Accepted  operator.Count `json:"accepted" doc:"Accepted commands. A transaction counts for the type of its last event."`
+	Refused   operator.Count `json:"refused" doc:"Commands that were not accepted, within history.rejection_retention."`
+}
+
+// LatestEvent identifies an event, without its data.
+type LatestEvent struct {
+	Aggregate    string    `json:"aggregate" doc:"The type of the stream." example:"order"`
+	Stream       string    `json:"stream" doc:"The ID of the stream." example:"o-1"`
+	Sequence     int64     `json:"sequence" doc:"The version of the stream after the event."`
+	Type         string    `json:"type" example:"order.v1.OrderPaid"`
+	RecordedTime time.Time `json:"recordedTime"`
+}
+
 // Refusal is a command that was not accepted.
 type Refusal struct {
 	RelatedCommand

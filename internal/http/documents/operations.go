@@ -27,6 +27,15 @@ func DescribeRelated(builder *Builder, route *api.Route) {
 		dtoOf[api.RelatedList](builder), nil)
 }
 
+// DescribeSummary describes the operation that returns the totals and the latest events.
+func DescribeSummary(builder *Builder, route *api.Route) {
+	builder.addQuery(route, route.Path, "getEventSummary", "events", "Summarize the history",
+		"The numbers of streams, events and commands, and the latest events. Large numbers are estimates. Aggregates "+
+			"are omitted unless the caller may see the history of all their streams. Aggregates with tenants are "+
+			"limited to the caller's tenant, and omitted if the caller has none.",
+		dtoOf[api.EventSummary](builder), nil)
+}
+
 // DescribeRefusals describes the operation that lists the commands that were not accepted.
 func DescribeRefusals(builder *Builder, route *api.Route) {
 	builder.addQuery(route, route.Path, "listRefusals", "events", "List refused commands",

@@ -17,6 +17,7 @@ import (
 
 // History reads events, outcomes and states. *readstore.History implements it, and documents the methods.
 type History interface {
+	Summary(ctx context.Context, types []*aggregates.Type) (readstore.Summary, error)
 	Refusals(ctx context.Context, filter readstore.RefusalFilter) (readstore.Refusals, error)
 	Events(
 		ctx context.Context,

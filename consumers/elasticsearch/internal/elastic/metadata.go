@@ -47,6 +47,23 @@ const Tombstone = `{"cqrsflow":{"hidden":true}}`
 // Rejected is the Tombstone for a document that cannot be built, or that the index has rejected.
 const Rejected = `{"cqrsflow":{"hidden":true,"rejected":true}}`
 
+// CountVisible returns the number of documents that an index had at its last refresh, without the tombstones.
+func (c *Client) CountVisible(ctx context.Context, name string) (int64, error) {
+	var response struct {
+		Count  int64
+		Shards struct{ Failed int } `json:"_shards"`
+	}
+	request := esapi.CountRequest{Index: []string{name}, Query: "NOT " + metadataField + ".hidden:true"}
+	if err := c.Do(ctx, request, &response); err != nil {
+		return 0, fmt.Errorf("count the documents of %s: %w", name, err)
+	}
+	if response.Shards.Failed > 0 {
+		return 0, fmt.Errorf("%w: count the documents of %s: some shards have failed", event.ErrUnavailable, name)
+	}
+
+	return response.Count, nil
+}
+
 // CountRejected returns the number of Rejected documents that an index had at its last refresh.
 func (c *Client) CountRejected(ctx context.Context, name string) (int, error) {
 	var response struct{ Count int }

@@ -29,6 +29,7 @@ routes:
 
   # Queries. Lists have routes of their own. Only the ID of a command may contain a slash.
   - {get: /v1/events, backend: api, limits: [requests], waits: true}
+  - {get: /v1/events/summary, backend: api, limits: [requests], waits: true}
   - {get: /v1/refusals, backend: api, limits: [requests], waits: true}
   - {get: "/v1/{aggregates}/{id}/events", backend: api, limits: [requests], waits: true}
   - {get: "/v1/{aggregates}/{id}/preview", backend: api, limits: [requests], waits: true}
@@ -48,6 +49,7 @@ routes:
   - {post: "/v1/pipeline/{consumer}/cancel-rebuild", backend: api, limits: [requests], timeout: 80s, audit: true}
   - {post: "/v1/pipeline/{consumer}/drop-version", backend: api, limits: [requests], timeout: 80s, audit: true}
   - {get: "/v1/pipeline/{consumer}/row-counts", backend: api, limits: [requests], timeout: 80s}
+  - {get: "/v1/pipeline/{consumer}/size", backend: api, limits: [requests]}
   - {get: /v1/pipeline/versions, backend: api, limits: [requests]}
   - {get: /v1/pipeline/operations, backend: api, limits: [requests]}
   - {get: /v1/pipeline/jobs, backend: api, limits: [requests], timeout: 80s}

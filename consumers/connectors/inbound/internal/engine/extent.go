@@ -81,14 +81,18 @@ func (x Extent) positionAt(partition int, offset int64) foreigntopic.Position {
 	return foreigntopic.Position{Offset: offset, Epoch: x.epochs[partition]}
 }
 
-// Lag returns the number of offsets that remain to be read in a partition.
-func (x Extent) Lag(progress store.Progress, partition int) int64 {
-	next := x.Starts[partition]
-	if progress.TopicID == x.TopicID {
-		next = max(next, progress.In(partition).Offset)
+// Next returns the offset of the next record to read in a partition.
+func (x Extent) Next(progress store.Progress, partition int) int64 {
+	if progress.TopicID != x.TopicID {
+		return x.Starts[partition]
 	}
 
-	return max(0, x.Ends[partition]-next)
+	return max(x.Starts[partition], progress.In(partition).Offset)
+}
+
+// Lag returns the number of offsets that remain to be read in a partition.
+func (x Extent) Lag(progress store.Progress, partition int) int64 {
+	return max(0, x.Ends[partition]-x.Next(progress, partition))
 }
 
 // Gap is a partition in which reading cannot continue at the progress.

@@ -35,12 +35,14 @@ func (e *Engine) Status(ctx context.Context, _ *admin.Measurement) (operator.Con
 	if err := cmp.Or(stateErr, summaryErr); err != nil {
 		status := admin.UnknownStatus()
 		status.Topic = e.cfg.Topic
+		status.Group = groupName(e.cfg.Prefix, e.cfg.Name)
 		status.Inbound = topic
 		return status, err
 	}
 
 	status := operator.ConsumerStatus{
 		Topic:        e.cfg.Topic,
+		Group:        groupName(e.cfg.Prefix, e.cfg.Name),
 		Problem:      state.Problem,
 		Running:      state.Owner != "" || summary.HasCalls,
 		Waiting:      summary.Waiting,
@@ -74,8 +76,13 @@ func (e *Engine) Status(ctx context.Context, _ *admin.Measurement) (operator.Con
 		lag := extent.Lag(state.Progress, partition)
 		status.Lag += lag
 		topic.Read += end - lag
-		topic.Partitions = append(topic.Partitions,
-			operator.FlowPartition{Partition: int32(partition), Owner: state.Owner, Lag: lag})
+		topic.Partitions = append(topic.Partitions, operator.FlowPartition{
+			Partition: int32(partition),
+			Owner:     state.Owner,
+			Offset:    extent.Next(state.Progress, partition),
+			End:       end,
+			Lag:       lag,
+		})
 	}
 
 	return status, nil
