@@ -209,47 +209,61 @@ func readAxe(t *testing.T) string {
 	return string(text)
 }
 
+// check opens a page in each look, and checks it.
 func (b *tab) check(name, path, axe string) {
+	b.t.Helper()
+	address := path
+	if strings.HasPrefix(path, "/") {
+		address = b.url + path
+	}
+
+	b.eachLook(name, func(title string, width int64) {
+		b.do(chromedp.Navigate(address))
+		b.checkCurrent(title, width, axe)
+	})
+}
+
+// eachLook calls a function at the widths of a desktop and a phone, each in the light and the dark colour scheme.
+func (b *tab) eachLook(name string, f func(title string, width int64)) {
 	b.t.Helper()
 	for _, width := range []int64{1280, 390} {
 		for _, scheme := range []string{"light", "dark"} {
-			title := fmt.Sprintf("%s-%d-%s", name, width, scheme)
 			b.look(width, scheme)
-			address := path
-			if strings.HasPrefix(path, "/") {
-				address = b.url + path
-			}
+			f(fmt.Sprintf("%s-%d-%s", name, width, scheme), width)
+		}
+	}
+}
 
-			b.do(chromedp.Navigate(address))
-			m := value[measured](b, measure)
-			if m.Width > float64(width) || m.Header > 100 || m.Scrolled > 0 || m.Bytes > 150_000 || m.Hidden ||
-				len(m.SmallText) > 0 {
-				b.t.Errorf("%s: the layout or size exceeds its limits: %+v", title, m)
-			}
+// checkCurrent checks the layout and the accessibility of the current page, and saves a picture of it.
+func (b *tab) checkCurrent(title string, width int64, axe string) {
+	b.t.Helper()
+	m := value[measured](b, measure)
+	if m.Width > float64(width) || m.Header > 100 || m.Scrolled > 0 || m.Bytes > 150_000 || m.Hidden ||
+		len(m.SmallText) > 0 {
+		b.t.Errorf("%s: the layout or size exceeds its limits: %+v", title, m)
+	}
 
-			b.t.Logf("%s: %.0f bytes, painted after %.0f ms", title, m.Bytes, m.Paint)
-			if axe != "" {
-				value[bool](b, axe+";true")
-				if found := value[string](b,
-					`axe.run(document).then((r) => r.violations.map((v) => v.id + ": " + v.nodes.map((n) => n.html.slice(0, 200)).join("\n  ")).join("\n"))`); found != "" {
-					b.t.Errorf("%s: axe finds\n%s", title, found)
-				}
-			}
+	b.t.Logf("%s: %.0f bytes, painted after %.0f ms", title, m.Bytes, m.Paint)
+	if axe != "" {
+		value[bool](b, axe+";true")
+		if found := value[string](b,
+			`axe.run(document).then((r) => r.violations.map((v) => v.id + ": " + v.nodes.map((n) => n.html.slice(0, 200)).join("\n  ")).join("\n"))`); found != "" {
+			b.t.Errorf("%s: axe finds\n%s", title, found)
+		}
+	}
 
-			if dir := os.Getenv("CQRSFLOW_SCREENSHOTS"); dir != "" {
-				take := chromedp.FullScreenshot(100)
-				if m.Height > 15_000 { // too high for a full screenshot
-					take = chromedp.CaptureScreenshot()
-				}
+	if dir := os.Getenv("CQRSFLOW_SCREENSHOTS"); dir != "" {
+		take := chromedp.FullScreenshot(100)
+		if m.Height > 15_000 { // too high for a full screenshot
+			take = chromedp.CaptureScreenshot()
+		}
 
-				picture, err := chromedp.Run(b.ctx, take)
-				if err == nil {
-					err = os.WriteFile(filepath.Join(dir, title+".png"), picture, 0o600)
-				}
-				if err != nil {
-					b.t.Error(err)
-				}
-			}
+		picture, err := chromedp.Run(b.ctx, take)
+		if err == nil {
+			err = os.WriteFile(filepath.Join(dir, title+".png"), picture, 0o600)
+		}
+		if err != nil {
+			b.t.Error(err)
 		}
 	}
 }

@@ -45,6 +45,9 @@ func TestCustomIndex(t *testing.T) {
 		assert.Zero(t, s.consumers(t, "stays")[0].DeadLettered)
 		s.awaitOutput(t, "2 documents were rejected", "consumer", "list", "stays", "--json")
 
+		size := s.Do(t, http.MethodGet, "/v1/pipeline/stays/size", "")
+		assert.EqualValues(t, 1, gjson.GetBytes(size.Body, "documents.value").Int(), "without tombstones: %s", size)
+
 		report := s.CLI(t, "verify", "stays").Stdout
 		assert.Contains(t, report, "acme/rejected: it was rejected")
 		assert.Contains(t, report, "acme/panics: the document cannot be built")

@@ -67,6 +67,30 @@ func (c *consumer) CanSeek() bool {
 // CanRedo reports whether the consumer can repeat selected events.
 func (c *consumer) CanRedo() bool { return c.Kind == "subscriber" || c.Kind == "reactor" }
 
+// lagIn returns the lag in the topics of an aggregate type, and whether the consumer reads that type.
+func (c *consumer) lagIn(aggregate string) (lag int64, isReader bool) {
+	for _, input := range c.Reads {
+		if input.Aggregate == aggregate {
+			lag = operator.Sum(lag, input.Lag)
+			isReader = true
+		}
+	}
+
+	return lag, isReader
+}
+
+// Inputs returns the consumer's progress in each topic that it reads.
+func (c *consumer) Inputs() []operator.ConsumerOf {
+	switch {
+	case c.Inbound != nil:
+		return []operator.ConsumerOf{{Topic: c.Topic, Lag: c.Lag, Partitions: c.Inbound.Partitions}}
+	case c.HasPosition():
+		return c.Reads
+	default:
+		return nil
+	}
+}
+
 // TimeLeft returns the estimated time until the consumer has caught up, as text. It is empty if the consumer makes no
 // progress.
 func (c *consumer) TimeLeft() string {
@@ -126,6 +150,14 @@ func (c *call) findConsumer() (*consumer, error) {
 	return nil, notFound("There is no consumer with this name.")
 }
 
+// consumerData is the data of a consumer's page.
+type consumerData struct {
+	*consumer
+	// Size is empty unless the consumer is a read model, and the user may see its size.
+	Size          operator.Size
+	IsSizeUnknown bool
+}
+
 // consumerPage shows the status of a consumer, with the forms that operate it.
 func (c *call) consumerPage() error {
 	found, err := c.findConsumer()
@@ -133,7 +165,13 @@ func (c *call) consumerPage() error {
 		return err
 	}
 
-	return c.render("consumer", page{Title: found.Name, Active: "consumers", Live: liveInterval, Data: found})
+	data := &consumerData{consumer: found}
+	if found.Rebuildable && found.Version > 0 {
+		path := operator.Prefix + operator.ConsumerPath(found.Name, "size")
+		data.IsSizeUnknown = ignoreRejection(c.getOptional(path, &data.Size)) != nil
+	}
+
+	return c.render("consumer", page{Title: found.Name, Active: "consumers", Live: liveInterval, Data: data})
 }
 
 // consumerActions has the form fields that each action passes to the API.

@@ -12,7 +12,7 @@ func TestTheOverviewShowsDeadlines(t *testing.T) {
 		{"name":"order.payBy","kind":"deadline","running":true,"waiting":3,"reads":[{"aggregate":"order"}]}]}`
 
 	expectPage(t, b.get("/console/"), http.StatusOK, "<strong>order.payBy</strong>", "3 due")
-	expectAbsent(t, b.get("/console/pipeline/order.payBy"), "Events of order")
+	expectAbsent(t, b.get("/console/pipeline/order.payBy"), "Topic", "Consumer group", "lag-chart")
 }
 
 func TestAStreamShowsItsPendingDeadlines(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // formatTime formats a time in UTC, with milliseconds unless they are zero.
@@ -73,6 +75,20 @@ func formatCount(n int, noun string) string {
 	}
 
 	return formatInteger(n) + " " + noun
+}
+
+// totalHTML renders a number, and says so if it is not exact.
+func totalHTML(count operator.Count) template.HTML {
+	text := formatInteger(count.Value)
+	switch count.Precision {
+	case operator.Estimated:
+		text = `<span class="inexact">about</span> ` + text
+	case operator.AtLeast:
+		text = `<span class="inexact">at least</span> ` + text
+	case operator.Exact:
+	}
+
+	return template.HTML(text) //nolint:gosec // only a formatted number is inserted
 }
 
 // formatRate formats a number per second.

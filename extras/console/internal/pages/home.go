@@ -83,9 +83,10 @@ type homeData struct {
 	Inbounds []*consumer
 	Concerns []concern
 	Problem  *problem
+	Summary  historySummary
 }
 
-// home shows the status of the pipeline, and links to the application's lists and queries.
+// home shows what has happened and the status of the pipeline, and links to the application's lists and queries.
 func (c *call) home() error {
 	known, err := c.loadCatalog()
 	if err != nil {
@@ -93,23 +94,41 @@ func (c *call) home() error {
 	}
 
 	data := &homeData{Catalog: known}
-	live := 0
-	if c.session.Sees("pipeline") {
-		live = liveInterval
-		var status pipeline
-		err = c.get("/v1/pipeline", &status)
-		// The endpoint is missing if no process with the "api" role serves it, and custom policies may forbid it.
-		if errors.As(err, &data.Problem) &&
-			(data.Problem.Status == http.StatusNotFound || data.Problem.Status == http.StatusForbidden) {
-			data.Problem, live = nil, 0
-		} else if err != nil && data.Problem == nil {
-			return err
-		}
+	if err := c.concurrently(data.loadPipeline, data.Summary.load); err != nil {
+		return err
+	}
 
-		data.addLanes(&status)
+	live := 0
+	if data.HasPipeline() || data.Problem != nil || len(data.Summary.Totals) > 0 || data.Summary.IsUnavailable {
+		live = liveInterval
 	}
 
 	return c.render("home", page{Title: "Overview", Active: "home", Live: live, Data: data})
+}
+
+// HasPipeline reports whether the page shows the status of the pipeline.
+func (d *homeData) HasPipeline() bool { return len(d.Lanes) > 0 }
+
+// loadPipeline sets the lanes and the concerns, or the problem. It sets nothing for a user who may not see them.
+func (d *homeData) loadPipeline(c *call) error {
+	if !c.session.Sees("pipeline") {
+		return nil
+	}
+
+	var status pipeline
+	err := c.get("/v1/pipeline", &status)
+	failure, isProblem := errors.AsType[*problem](err)
+	switch {
+	case err == nil:
+		d.addLanes(&status)
+	case !isProblem:
+		return err
+	// The endpoint is missing if no process with the "api" role serves it, and custom policies may forbid it.
+	case failure.Status != http.StatusNotFound && failure.Status != http.StatusForbidden:
+		d.Problem = failure
+	}
+
+	return nil
 }
 
 // addLanes groups the pipeline's status into lanes, and collects the concerns. The application's logs come before the
@@ -119,10 +138,8 @@ func (d *homeData) addLanes(status *pipeline) {
 		stats := &status.Aggregates[i]
 		row := lane{flow: stats, CatalogEntry: d.Catalog.findAggregate(stats.Aggregate)}
 		for j := range status.Consumers {
-			for _, input := range status.Consumers[j].Reads {
-				if input.Aggregate == stats.Aggregate {
-					row.Consumers = append(row.Consumers, laneConsumer{&status.Consumers[j], input.Lag})
-				}
+			if lag, isReader := status.Consumers[j].lagIn(stats.Aggregate); isReader {
+				row.Consumers = append(row.Consumers, laneConsumer{&status.Consumers[j], lag})
 			}
 		}
 

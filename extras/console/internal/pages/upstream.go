@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/security/authn"
@@ -59,6 +60,24 @@ func badRequest(detail string) *problem {
 func (c *call) get(path string, out any) error {
 	_, err := c.requestAsUser(http.MethodGet, path, nil, out)
 	return err
+}
+
+// optionalTimeout limits getOptional. It is below the time for which the script waits for a page.
+const optionalTimeout = 2 * time.Second
+
+// getOptional is like get, for a part of a page that must not delay the other parts while a server hangs.
+func (c *call) getOptional(path string, out any) error {
+	if err := c.refreshIfExpiring(); err != nil { // A refresh that is interrupted could lose the new tokens.
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(c.r.Context(), optionalTimeout)
+	defer cancel()
+	original := c.r
+	c.r = original.WithContext(ctx)
+	defer func() { c.r = original }()
+
+	return c.get(path, out)
 }
 
 // pageQuery returns the parameters that request the page of a list that the browser has selected.

@@ -82,6 +82,7 @@ func parseViews() (views, error) {
 		"group":  formatInteger,
 		"amount": formatAmount,
 		"count":  formatCount,
+		"total":  totalHTML,
 		"device": deviceName,
 		"brief":  briefReason,
 		"dict":   dict,

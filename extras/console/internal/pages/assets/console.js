@@ -115,6 +115,7 @@ async function load(address, headers = {}) {
     localize(next);
     morph(main, next);
     prepare();
+    drawLag();
     return true;
   } finally {
     clearTimeout(timeout);
@@ -197,8 +198,37 @@ function prepare() {
   };
 }
 
+// The chart of a consumer's lag. The server stores no history, so each refresh of the page adds a sample.
+const lagSamples = [];
+function drawLag() {
+  const chart = document.getElementById("lag-chart");
+  if (!chart) return;
+  const maxSamples = 10_000; // more than five hours
+  const maxPause = 15_000, now = Date.now();
+  const lag = Number(chart.dataset.lag), previous = lagSamples.at(-1);
+  // The line has a gap where the lag was unknown (-1), or the page was not refreshed.
+  const continues = previous?.lag >= 0 && now - previous.time <= maxPause;
+  lagSamples.push({ time: now, lag, continues });
+  if (lagSamples.length > maxSamples) lagSamples.shift();
+
+  const known = lagSamples.filter((sample) => sample.lag >= 0);
+  const peak = Math.max(0, ...known.map((sample) => sample.lag)), top = Math.max(10, peak);
+  const start = new Date(lagSamples[0].time), duration = Math.max(1, now - start);
+  const line = known.map((sample) => {
+    const x = 100 - 100 * (now - sample.time) / duration, y = 100 - 100 * sample.lag / top;
+    const point = `${x.toFixed(2)} ${y.toFixed(2)}`;
+    return sample.continues ? `L${point}` : `M${point}h0`; // h0 makes a single sample visible
+  });
+  document.getElementById("lag-line").setAttribute("d", line.join(""));
+  document.getElementById("lag-plot").setAttribute("aria-label", `The highest lag was ${peak}.`);
+  document.getElementById("lag-peak").textContent = top.toLocaleString("en");
+  document.getElementById("lag-start").textContent = start.toTimeString().slice(0, 8);
+  chart.hidden = false;
+}
+
 localize(document);
 prepare();
+drawLag();
 if (main.dataset.live) {
   setInterval(refresh, 1000 * main.dataset.live);
   setInterval(showAge, 1000);
