@@ -122,7 +122,9 @@ func (d *Builder) fieldSchema(field protoreflect.FieldDescriptor, dir direction)
 	schema.Description = d.comments[string(field.FullName())]
 	if dir == sent {
 		addConstraints(schema, rulesOf(field))
-	} else if zero := zeroValueOf(field, schema); zero != nil {
+	}
+
+	if zero := zeroValueOf(field, schema); zero != nil {
 		// The keyword "default" would make generators of clients assume that the field is always present.
 		schema.Extensions = map[string]any{"x-zero-value": zero}
 	}
@@ -130,7 +132,7 @@ func (d *Builder) fieldSchema(field protoreflect.FieldDescriptor, dir direction)
 	return schema
 }
 
-// zeroValueOf returns the value of a number, a boolean or an enum that a response omits. It returns nil if the absence
+// zeroValueOf returns the value of a number, a boolean or an enum that a message omits. It returns nil if the absence
 // of the field can mean that it is unset, empty or erased.
 func zeroValueOf(field protoreflect.FieldDescriptor, schema *huma.Schema) any {
 	switch {

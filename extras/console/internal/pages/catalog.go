@@ -90,7 +90,7 @@ type schema struct {
 	Minimum, Maximum     *float64
 	AllOf                []*schema
 	AdditionalProperties *schema
-	// ZeroValue is the value that a field has if a response omits it. It is nil if the field is then unset.
+	// ZeroValue is the value that a field has if a message omits it. It is nil if the field is then unset.
 	ZeroValue json.RawMessage `json:"x-zero-value"`
 }
 

@@ -30,6 +30,10 @@ func (c *call) outcome() error {
 	}
 
 	result.State = agg.stateWithZeros(result.State)
+	if sent := result.Sent; sent != nil {
+		sent.Data = agg.catalog.withZeros(agg.catalog.schemas[sent.Type], sent.Data)
+	}
+
 
 	return c.render("outcome", page{
 		Title:  "Command",

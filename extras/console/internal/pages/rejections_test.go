@@ -64,3 +64,16 @@ func TestTheLinkOfARejectionSelectsItsAttempt(t *testing.T) {
 	b.api.responses["/v1/orders/o-1/commands/import?content=true&offset=15"] = `{"outcome":"invalid","code":"second"}`
 	expectPage(t, b.get("/console/outcomes/order/o-1?command=import&offset=15"), http.StatusOK, "second")
 }
+
+// A zero is often the reason for a rejection.
+func TestARejectedCommandShowsItsZeros(t *testing.T) {
+	b := newFixture(t)
+	b.api.schemas = `"o.Book": {"properties": {"cents": {"x-zero-value": 0}}}`
+	b.api.responses["/v1/orders/o-1/commands/c-1"] = `{"outcome":"rejected","title":"Rejected","detail":"it is free",
+		"sent":{"type":"o.Book","data":{}}}`
+	b.login()
+
+	text := textOf(t, b.get("/console/outcomes/order/o-1?command=c-1"), "</h1>", "</main>")
+	assert.Contains(t, text, "cents 0")
+	assert.Contains(t, text, "Rejected: it is free")
+}

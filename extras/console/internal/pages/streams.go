@@ -339,7 +339,7 @@ func (c *call) firstEvent(path string) (first streamEvent, found bool, err error
 // the "before" parameter. Long runs of unchanged items are folded unless showAll is true.
 func (d *streamData) setLines(known *catalog, before, chosen stateAt, showAll bool) {
 	if d.Event != nil {
-		d.EventData = known.addStreamLinks(plainLines(parseTree(known.messageWithZeros(d.Event.Type, d.Event.Data))))
+		d.EventData = known.addStreamLinks(plainLines(parseTree(known.eventWithZeros(d.Event.Type, d.Event.Data))))
 	}
 
 	state := parseTree(d.Aggregate.stateWithZeros(chosen.State)).without("id", "version")

@@ -46,8 +46,8 @@ func (c *catalog) withZeros(ref *schema, value json.RawMessage) json.RawMessage 
 	return objectOf(members)
 }
 
-// messageWithZeros is withZeros for the data of an event. name is the full name of its protobuf message.
-func (c *catalog) messageWithZeros(name string, data json.RawMessage) json.RawMessage {
+// eventWithZeros is withZeros for the data of an event. name is the full name of its protobuf message.
+func (c *catalog) eventWithZeros(name string, data json.RawMessage) json.RawMessage {
 	return c.withZeros(c.schemas[name+".out"], data)
 }
 
