@@ -23,8 +23,9 @@ type backend struct {
 	// transport sends the requests that may be repeated. freshTransport sends all others, and reuses a connection only
 	// within freshIdleTimeout.
 	transport, freshTransport *http.Transport
-	// routes are the routes that lead to the backend.
-	routes []*route
+	// service is shared by the custom backends with the same host and port. It is nil for cqrsflow's roles, which
+	// match paths exactly and check permissions themselves.
+	service *service
 }
 
 // newBackend validates the configuration of a backend and creates its transport. Errors wrap event.ErrConfig.
@@ -96,7 +97,10 @@ func (b *backend) addRoute(rt *route) error {
 		return fmt.Errorf("the route %s has websocket, but the backend %s serves no WebSockets", rt.Path, b.Name)
 	}
 
-	b.routes = append(b.routes, rt)
+	if b.service != nil {
+		b.service.routes = append(b.service.routes, rt)
+	}
+
 	return nil
 }
 

@@ -52,7 +52,7 @@ routes:
       - {name: echo, get: "/echo?customer={order.customer}"}
       - {name: slow, get: /slow, optional: true, timeout: 10ms}
   - {get: /late, auth: open, parts: [{name: slow, get: /slow, timeout: 10ms}]}
-  - {get: /lost, auth: open, parts: [{name: lost, get: /nowhere}]}
+  - {get: "/lost/{where}", auth: open, parts: [{name: lost, get: "/{where}"}]}
   - {get: /itself, auth: open, parts: [{name: again, get: /itself}]}
 `, startBackend(t, meet(`{"customer":"a&admin=1"}`)), startBackend(t, meet(`{"due":3}`))))
 	if err != nil {
@@ -79,7 +79,7 @@ routes:
 	}
 
 	f.send("GET", "/late", "").expectProblem(t, http.StatusGatewayTimeout, "gateway_timeout")
-	f.send("GET", "/lost", "").expectProblem(t, http.StatusNotFound, "not_found")
+	f.send("GET", "/lost/nowhere", "").expectProblem(t, http.StatusNotFound, "not_found")
 	f.send("GET", "/itself", "").expectProblem(t, http.StatusInternalServerError, "internal")
 }
 

@@ -75,6 +75,8 @@ var spoofed = []string{
 	"X-User-Id", "X-User-Roles", "X-Auth-Request-User", "Cqrs-Principal", "Cqrs-Auth", "Cqrs-Anything",
 	"X-Original-Url", "X-Rewrite-Url", "X-Http-Method-Override", "Via", "Proxy",
 	"X_user_id", "Upgrade", "Http2-Settings", "Origin", "Sec-Fetch-Site",
+	"Remote-User", "Remote-Groups", "X-Remote-User", "X-User", "X-Webauth-User", "X-Consumer-Username",
+	"X-Ms-Client-Principal", "X-Script-Name", "X-Original-Uri",
 }
 
 // No spoofed header reaches a backend, whether the backend is remote or in the same process.

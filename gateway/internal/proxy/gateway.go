@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -87,10 +88,15 @@ func New(cfg Config) (*Gateway, error) {
 		return nil, fmt.Errorf("%w: gateway: set either Authenticator or Unguarded", event.ErrConfig)
 	}
 
+	custom := services{}
 	for _, b := range slices.Concat(cfg.Table.Backends, cfg.Backends) {
 		created, err := newBackend(b)
 		if err != nil {
 			return nil, err
+		}
+
+		if b.Handler == nil && !b.Trusted {
+			created.service = custom.at(created.url)
 		}
 
 		g.backends[b.Name] = created
@@ -100,6 +106,10 @@ func New(cfg Config) (*Gateway, error) {
 		if err := g.add(rt); err != nil {
 			return nil, err
 		}
+	}
+
+	if err := errors.Join(custom.checkBypasses(&g.router), g.checkParts()); err != nil {
+		return nil, err
 	}
 
 	return g, g.setUpMiddleware()

@@ -3,6 +3,7 @@ package proxy
 import (
 	"net/http"
 	"net/textproto"
+	"slices"
 	"strings"
 )
 
@@ -25,7 +26,8 @@ func internalHeader(name string) bool {
 	switch name {
 	case "Forwarded", "X-Real-Ip", "True-Client-Ip", "Cf-Connecting-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "Via",
 		"X-Original-Url", "X-Rewrite-Url", "X-Http-Method-Override", "X-Http-Method", "X-Method-Override",
-		"Connection", "Upgrade", "Http2-Settings", "Proxy", "Traceparent", "X-Request-Id":
+		"X-Original-Uri", "X-Original-Host", "X-Original-Method", "X-Original-Forwarded-For", "X-Script-Name",
+		"X-Scheme", "Connection", "Upgrade", "Http2-Settings", "Proxy", "Traceparent", "X-Request-Id":
 		return true
 	}
 
@@ -34,7 +36,18 @@ func internalHeader(name string) bool {
 	isPrivate := strings.HasPrefix(name, "Cqrs-") && !publicRequestHeaders[name]
 	// Some servers treat underscores as dashes, so Cqrs_Tenant could pass for Cqrs-Tenant.
 	hasUnderscore := strings.IndexByte(name, '_') >= 0
-	return isSetByProxies || isPrivate || hasUnderscore
+	return isSetByProxies || identityHeader(name) || isPrivate || hasUnderscore
+}
+
+// identityHeader reports whether authenticating proxies conventionally name the user in the header. A service that has
+// run behind such a proxy may still trust it.
+func identityHeader(name string) bool {
+	prefixes := []string{
+		"Remote-", "X-Remote-", "X-Webauth-", "X-Authenticated-", "X-Consumer-", "X-Amzn-Oidc-",
+		"X-Goog-Authenticated-User-", "X-Ms-Client-Principal",
+	}
+	hasPrefix := slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	return hasPrefix || slices.Contains([]string{"X-User", "X-Username", "X-Userinfo", "X-Email"}, name)
 }
 
 // webhookHeader reports whether a public route gets a header even if the header is internal. Providers put their

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ import (
 // Suppose that /admin requires a role, and that /{rest...} does not. The gateway matches /ADMIN, /admin/ and /admin;x
 // with the second route, but Express serves /admin for the first two of these paths, and Tomcat does for the third.
 func (rt *route) checkLookalikes(method string, segments []string) error {
-	if rt.backend == nil || rt.backend.Trusted || rt.backend.Handler != nil { // cqrsflow's roles match paths exactly
+	if rt.backend == nil || rt.backend.service == nil {
 		return nil
 	}
 
@@ -21,7 +22,7 @@ func (rt *route) checkLookalikes(method string, segments []string) error {
 		method = http.MethodGet
 	}
 
-	for _, other := range rt.backend.routes {
+	for _, other := range rt.backend.service.routes {
 		if !slices.Contains(other.Methods, method) || !other.isStricterThan(rt) {
 			continue
 		}
@@ -32,8 +33,10 @@ func (rt *route) checkLookalikes(method string, segments []string) error {
 
 		for _, reading := range rt.lenientReadings(segments) {
 			if other.matches(reading, strings.EqualFold) {
+				cause := fmt.Errorf("the backend could take the path for %s of %s", other.Path, other.source)
 				return httpserver.Malformed("The path is another spelling of a route's path. Check its case, " +
-					"its trailing slash, and its special characters.")
+					"its trailing slash, and its special characters. If the path is correct, the gateway needs a " +
+					"route for exactly this path, with the same checks as that route.").Because(cause)
 			}
 		}
 	}
@@ -63,7 +66,7 @@ func (rt *route) lenientReadings(segments []string) [][]string {
 }
 
 // matches reports whether the route's path matches the segments. equal compares a literal segment.
-func (rt *route) matches(segments []string, equal func(a, b string) bool) bool {
+func (rt *Route) matches(segments []string, equal func(a, b string) bool) bool {
 	patterns := strings.Split(rt.Path[1:], "/")
 	for i, pattern := range patterns {
 		switch {
@@ -85,14 +88,18 @@ func (rt *route) matches(segments []string, equal func(a, b string) bool) bool {
 
 // isStricterThan reports whether the route has a check that a caller could avoid by using the other route.
 func (rt *route) isStricterThan(other *route) bool {
-	needsLogin := func(r *route) bool { return !r.Open && !r.OptionalLogin }
-	admitsMoreRoles := len(other.Roles) == 0 || !isSubset(other.Roles, rt.Roles)
-	return needsLogin(rt) && !needsLogin(other) ||
-		len(rt.Roles) > 0 && admitsMoreRoles ||
+	return rt.excludesCallersOf(other) ||
 		!isSubset(rt.Limits, other.Limits) ||
 		rt.Audit && !other.Audit ||
 		rt.Pages && !other.Pages ||
 		!rt.Public && other.Public
+}
+
+// excludesCallersOf reports whether the route rejects a caller whom the other route admits.
+func (rt *route) excludesCallersOf(other *route) bool {
+	needsLogin := func(r *route) bool { return !r.Open && !r.OptionalLogin }
+	admitsMoreRoles := len(other.Roles) == 0 || !isSubset(other.Roles, rt.Roles)
+	return needsLogin(rt) && !needsLogin(other) || len(rt.Roles) > 0 && admitsMoreRoles
 }
 
 func isSubset[T comparable](items, set []T) bool {

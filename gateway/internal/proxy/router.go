@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httputil"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -34,6 +35,10 @@ type route struct {
 	proxy   *httputil.ReverseProxy
 }
 
+// foreignPattern matches the wildcards and variables of other routers, such as *, :id, <id>, [id], (.+), {path:path}
+// and {proxy+}. They would match fewer paths than their author expects, and a less strict route would serve the others.
+var foreignPattern = regexp.MustCompile(`[*<>()\[\]^|]|^:|\.\+|.\$$|^\{.*[:+?=]`)
+
 // parse checks the path and returns its segments.
 func (rt *route) parse() ([]string, error) {
 	if !strings.HasPrefix(rt.Path, "/") {
@@ -46,6 +51,9 @@ func (rt *route) parse() ([]string, error) {
 		switch {
 		case segment == "" && i != len(segments)-1: // the last segment is empty if the path ends in a slash
 			return nil, fmt.Errorf("the path %q has an empty segment", rt.Path)
+		case foreignPattern.MatchString(segment):
+			return nil, fmt.Errorf("the segment %q of the path %q is a pattern that the gateway does not support; "+
+				"write {name} for one segment, or {name...} for all remaining segments", segment, rt.Path)
 		case !isVariable && (strings.ContainsAny(segment, "{}%?#") || ambiguous(segment)):
 			return nil, fmt.Errorf("the segment %q of the path %q must be plain text or a name in braces",
 				segment, rt.Path)

@@ -47,7 +47,8 @@ func (f *fileParser) headerFiles(n *yaml.Node) map[string]secret.Text {
 // isReservedHeader reports whether HTTP or the gateway determines the value of a request header.
 func isReservedHeader(name string) bool {
 	reserved := []string{"Host", "Content-Length", "Transfer-Encoding", "Te", "Trailer", "Idempotency-Key"}
-	return slices.Contains(reserved, name) || strings.HasPrefix(name, "Sec-Websocket-") || !webhookHeader(name)
+	isInternal := !webhookHeader(name) && !identityHeader(name) // a service may expect a fixed user
+	return slices.Contains(reserved, name) || strings.HasPrefix(name, "Sec-Websocket-") || isInternal
 }
 
 // readHeaderValue returns the content of a file without surrounding white space. Its errors quote neither the path nor

@@ -327,7 +327,7 @@ func TestServiceOfTheGuide(t *testing.T) {
 	})
 	local := strings.NewReplacer("http://billing:8000", address, "/etc/billing/api-key", secretFile(t, "k-1"))
 	f := newFixture(t, func(c *proxy.Config) {
-		c.Authenticator = byToken{"ada": user("ada")}
+		c.Authenticator = byToken{"ada": user("ada"), "root": user("root", "admin")}
 		c.Table = parse(t, local.Replace(string(block[1])))
 	})
 
@@ -336,6 +336,10 @@ func TestServiceOfTheGuide(t *testing.T) {
 	assert.Equal(t, "k-1", got.Header.Get("X-Api-Key"))
 	assert.Equal(t, "Bearer ada", got.Header.Get("Authorization"))
 	f.send("GET", "/billing/invoices/", "").expectProblem(t, 401, "unauthenticated")
-	f.send("GET", "/billing/admin/", "", "Authorization", "Bearer ada").expectProblem(t, 403, "permission_denied")
+	for _, path := range []string{"/admin/", "/admin"} { // Frameworks redirect from one to the other.
+		f.send("GET", "/billing"+path, "", "Authorization", "Bearer ada").expectProblem(t, 403, "permission_denied")
+		assert.Equal(t, path, f.send("GET", "/billing"+path, "", "Authorization", "Bearer root").echo(t).Target)
+	}
+
 	expectEcho(t, f.openSocket("/billing/updates", "cqrsflow.bearer", "ada"))
 }

@@ -174,6 +174,7 @@ func TestTokenInTheSubprotocolsStaysAtTheGateway(t *testing.T) {
 		c.Authenticator = byToken{token: user("ada")}
 		c.Table = socketTable(address)
 		c.Table.Routes[0].Open = true
+		c.Table.Routes[0].Methods = []string{"GET"}
 	})
 	for _, c := range []struct {
 		offered   string
