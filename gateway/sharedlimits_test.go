@@ -28,12 +28,27 @@ func gatewayProcess(t *testing.T, parts ...cqrsflow.Part) (*program.Program, *co
 	return prog, settings
 }
 
-func TestGuessesIsTheOnlySharedBuiltInLimit(t *testing.T) {
+func TestOnlyTheLimitsOfAccountsAreShared(t *testing.T) {
 	prog, _ := gatewayProcess(t, accounts.Part())
-	assert.Equal(t, []string{"guesses"}, routes(prog).SharedLimits())
+	assert.Equal(t, []string{"accounts", "guesses"}, routes(prog).SharedLimits())
 
 	prog, _ = gatewayProcess(t)
 	assert.Empty(t, routes(prog).SharedLimits(), "without accounts")
+}
+
+// A client that floods the login must not block registrations and password resets at its address.
+func TestOnlyLoginsCountAsGuesses(t *testing.T) {
+	prog, _ := gatewayProcess(t, accounts.Part())
+	var paths []string
+	for _, rt := range routes(prog).Routes {
+		for _, l := range rt.Limits {
+			if l.Name == "guesses" {
+				paths = append(paths, rt.Path)
+			}
+		}
+	}
+
+	assert.Equal(t, []string{"/v1/auth/login", "/v1/auth/mfa"}, paths)
 }
 
 func TestASharedLimitInAFileNeedsADatabase(t *testing.T) {
@@ -50,7 +65,7 @@ routes: [{get: /invoices, backend: api, limits: [invoices]}]`), 0o600))
 }
 
 func TestDoctorReportsAFallback(t *testing.T) {
-	const fallback = `each gateway counts the limits "guesses" separately`
+	const fallback = `each gateway counts the limits "accounts, guesses" separately`
 	prog, settings := gatewayProcess(t, accounts.Part())
 	diagnosis, err := doctor(t.Context(), prog, settings)
 	require.NoError(t, err)

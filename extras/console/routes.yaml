@@ -8,4 +8,4 @@
 
   # The console's pages for links in mails. They work without a login.
   - {get: "/account/{page}", backend: console, auth: open, pages: true, limits: [requests]}
-  - {post: "/account/{page}", backend: console, auth: open, pages: true, limits: [guesses], max_body: 32KiB}
+  - {post: "/account/{page}", backend: console, auth: open, pages: true, limits: [accounts], max_body: 32KiB}

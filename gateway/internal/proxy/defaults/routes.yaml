@@ -5,8 +5,10 @@ limits:
   requests: {requests: 1000, window: 1s, by: principal}
   # The lines of batches, which do not use up a caller's other requests.
   lines: {requests: 1000, window: 1s, by: principal}
-  # Logins and other requests that try a secret. More gateways must not give an attacker more attempts.
+  # Logins. More gateways must not give an attacker more attempts.
   guesses: {requests: 300, window: 1m, by: address, shared: true}
+  # Registrations, password resets and changes of credentials, which a flood of logins must not block.
+  accounts: {requests: 300, window: 1m, by: address, shared: true}
   # Each refresh is a write. Many people may share an address.
   refreshes: {requests: 1200, window: 1m, by: address}
 
