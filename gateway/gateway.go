@@ -46,10 +46,11 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name:   role,
-		Role:   config.Role{Name: role, Public: true},
-		Open:   open,
-		Doctor: doctor,
+		Name:       role,
+		Role:       config.Role{Name: role, Public: true},
+		CheckFiles: checkFiles,
+		Open:       open,
+		Doctor:     doctor,
 		Settings: config.Section{
 			Title:  "Gateway",
 			Struct: c,

@@ -60,8 +60,9 @@ func (c Config) Part() cqrsflow.Part {
 			Public:       true,
 			Signs:        true,
 		},
-		Check:  checkSettings,
-		Closed: []*aggregates.Type{aggregates.MustTypeOf(user.Aggregate)},
+		Check:      checkSettings,
+		CheckFiles: checkFiles,
+		Closed:     []*aggregates.Type{aggregates.MustTypeOf(user.Aggregate)},
 		Consumers: func(_ *program.Program, s *config.Settings) []consumerserver.Definition {
 			return []consumerserver.Definition{
 				{

@@ -51,7 +51,7 @@ type Config struct {
 	// MailLanguage is the language of mails to users whose language is unknown or has no text. The default is "en".
 	MailLanguage string `key:"identity.mail_language" default:"en" help:"Language of mails to users whose language is unknown or has no text, such as de or pt-BR."`
 	// Outbox is a folder to which mails are written instead of being sent.
-	Outbox string `key:"identity.outbox" format:"path" help:"Folder to which mails are written instead of being sent, one file per mail."`
+	Outbox string `key:"identity.outbox" format:"output" help:"Folder to which mails are written instead of being sent, one file per mail."`
 	// SMTPAddr is the address of the SMTP server, as host:port.
 	SMTPAddr string `key:"identity.smtp.addr" format:"hostport" help:"SMTP server, host:port."`
 	// SMTPUsername is the user name for the SMTP server. Leave it empty if the server needs no login.

@@ -28,9 +28,10 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name:      "oidc",
-		Preflight: preflight,
-		Open:      open,
+		Name:       "oidc",
+		CheckFiles: preflight,
+		Preflight:  preflight,
+		Open:       open,
 		Settings: config.Section{
 			Title:  "OpenID Connect",
 			Struct: c,

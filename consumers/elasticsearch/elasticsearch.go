@@ -39,11 +39,12 @@ func (c Config) Part(indexes ...Index) cqrsflow.Part {
 	}
 
 	feature := program.FeaturePart(program.Feature{
-		Name:      "elasticsearch",
-		Consumers: consumersOf,
-		Preflight: preflight,
-		Open:      open,
-		Doctor:    doctor,
+		Name:       "elasticsearch",
+		Consumers:  consumersOf,
+		CheckFiles: checkFiles,
+		Preflight:  preflight,
+		Open:       open,
+		Doctor:     doctor,
 		Settings: config.Section{
 			Title:  "Elasticsearch",
 			About:  "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for search and custom indexes.",

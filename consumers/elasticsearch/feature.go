@@ -42,6 +42,17 @@ func connect(settings *config.Settings) (*elastic.Client, error) {
 	return elastic.Connect(cfg)
 }
 
+// checkFiles implements program.Feature.CheckFiles.
+func checkFiles(_ *program.Program, settings *config.Settings) error {
+	path := config.Of[Config](settings).CA
+	if path == "" {
+		return nil
+	}
+
+	_, err := config.LoadCAs(path, "elasticsearch.ca_file")
+	return err
+}
+
 func isConfigured(settings *config.Settings) bool { return len(config.Of[Config](settings).URL) > 0 }
 
 // customIndexes returns the application's indexes.

@@ -859,6 +859,10 @@ func TestTopicsHook(t *testing.T) {
 	}
 
 	checked := j.Spec.Template.Spec.Containers[1].Args
+	if !slices.Contains(checked, "--settings-only") {
+		t.Errorf("the Job would read files that it does not mount: %v", checked)
+	}
+
 	// `cqrsflow topology apply` and `verify` use the same settings in any pod as in the Job.
 	for _, p := range pods(objects) {
 		if !p.role {

@@ -105,6 +105,18 @@ func (s *Settings) Has(key string) bool {
 	return setting != nil && !s.values[setting.section].Field(setting.field).IsZero()
 }
 
+// FileKeys returns the keys of the settings that name a file or a folder to read, and that have a value.
+func (s *Settings) FileKeys() []string {
+	var keys []string
+	for _, setting := range s.schema.Settings {
+		if setting.Format == "path" && s.Has(setting.Key) {
+			keys = append(keys, setting.Key)
+		}
+	}
+
+	return keys
+}
+
 // Require returns an error if settings that the roles of this process require are missing. It ignores the keys in
 // filledLater, which the process sets during startup. The error lists all missing settings and wraps event.ErrConfig.
 func (s *Settings) Require(filledLater ...string) error {

@@ -21,7 +21,8 @@ var formats = map[string]func(string) error{
 	"name": patternCheck(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`,
 		"1 to 128 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
 	"role":     patternCheck(`^[a-z0-9_]{1,32}$`, "1 to 32 of the characters a-z, 0-9 and _"),
-	"path":     checkPath,
+	"path":     checkPath, // a file or folder that must exist
+	"output":   checkPath, // a folder that is created if necessary
 	"listen":   func(s string) error { return checkHostPort(s, forListening) },
 	"hostport": func(s string) error { return checkHostPort(s, forConnecting) },
 	"keys":     checkKeys,

@@ -20,7 +20,8 @@ automountServiceAccountToken: false
 {{- /* A rollback needs no Job, because topics are never deleted. */}}
 {{- $role := merge (dict "needs" (list "kafka") "kafka" .Values.kafka) .Values.defaults }}
 {{- $hook := dict "root" . "name" "topics" "events" "pre-install,pre-upgrade" "weight" 0 "role" $role }}
-{{- $check := list "config" "check" }}
+{{- /* The Job does not mount the files of the roles. */}}
+{{- $check := list "config" "check" "--settings-only" }}
 ---
 apiVersion: v1
 kind: ConfigMap

@@ -34,6 +34,9 @@ type Feature struct {
 	// Check returns an error if the settings are incomplete for the roles of a process. local is true if missing
 	// secrets will be generated.
 	Check func(s *config.Settings, local bool) error
+	// CheckFiles returns the mistakes in the files that the feature's settings name, for `cqrsflow config check`. It
+	// ignores the selected roles and missing settings, and neither connects to a server nor writes a file.
+	CheckFiles func(*Program, *config.Settings) error
 	// Aggregates are served by the HTTP API like the application's aggregates. Closed aggregates are not served.
 	Aggregates, Closed []*aggregates.Type
 	// Consumers returns the feature's consumers of the log.
