@@ -70,68 +70,82 @@ nav:
           - tutorial/deployment.md
       - Explore the samples:
           - tutorial/sample-shop.md
-          - tutorial/compare.md
-          - tutorial/experiment.md
           - tutorial/sample-school.md
-  - How-to guides:
-      - Build:
-          - guides/lists.md
-          - guides/projections.md
-          - guides/elasticsearch.md
-          - guides/live.md
-          - guides/temporal-queries.md
+  - The pipeline:
+      - Commands:
+          - guides/http-api.md
+          - guides/kafka-clients.md
+          - guides/trusted-topics.md
+      - Aggregates:
           - guides/transactions.md
           - guides/sagas.md
           - guides/deadlines.md
-          - guides/deleting-streams.md
           - guides/subscribers.md
-          - guides/prepare.md
-          - guides/metadata.md
-          - guides/tenants.md
+          - guides/long-streams.md
+          - guides/schema-evolution.md
+      - PostgreSQL:
+          - guides/lists.md
+          - guides/projections.md
+      - Elasticsearch:
+          - guides/elasticsearch.md
+      - Queries:
+          - guides/temporal-queries.md
+          - guides/live.md
+      - Testing:
           - guides/testing.md
-          - guides/embedding.md
-      - Integrate:
-          - guides/http-api.md
+      - Deploying:
+          - guides/deploy.md
+          - guides/kubernetes.md
+          - guides/upgrades.md
+          - guides/monitoring.md
+          - guides/scaling.md
+          - guides/backup.md
+          - guides/disaster-recovery.md
+  - Around the pipeline:
+      - Gateway:
+          - guides/gateway.md
+          - guides/existing-service.md
           - guides/routes.md
           - guides/public-endpoint.md
-          - guides/webhooks.md
-          - guides/inbound.md
-          - guides/outbound.md
-          - guides/readers.md
-          - guides/kafka-clients.md
-          - guides/trusted-topics.md
-          - guides/service-keys.md
-          - guides/workers.md
-      - Evolve:
-          - guides/schema-evolution.md
-          - guides/correcting-events.md
-          - guides/splitting-an-event.md
-          - guides/splitting-an-aggregate.md
-          - guides/long-streams.md
-          - guides/more-partitions.md
-          - guides/migrating-from-a-table.md
-      - Secure:
+      - Authentication:
           - guides/accounts.md
           - guides/account-mails.md
           - guides/importing-users.md
           - guides/oidc.md
+          - guides/service-keys.md
+      - Permissions:
           - guides/policies.md
           - guides/relations.md
-          - guides/gateway.md
-          - guides/existing-service.md
+      - Comparisons:
+          - tutorial/compare.md
+          - reference/compare.md
+          - tutorial/experiment.md
+          - reference/experiments.md
+  - Extras:
+      - Optional features:
+          - guides/console.md
+          - guides/tenants.md
           - guides/personal-data.md
           - guides/personal-data-keys.md
-      - Operate:
-          - guides/deploy.md
-          - guides/kubernetes.md
+          - guides/deleting-streams.md
+          - guides/metadata.md
+          - guides/prepare.md
+          - guides/workers.md
+          - guides/embedding.md
+      - Other systems:
+          - guides/webhooks.md
+          - guides/inbound.md
+          - guides/outbound.md
+          - guides/readers.md
+          - guides/migrating-from-a-table.md
+      - Changing a running system:
+          - guides/correcting-events.md
+          - guides/splitting-an-event.md
+          - guides/splitting-an-aggregate.md
+          - guides/more-partitions.md
+      - Operations:
           - guides/platforms.md
-          - guides/monitoring.md
-          - guides/console.md
-          - guides/upgrades.md
-          - guides/scaling.md
-          - guides/backup.md
           - guides/verify.md
-          - guides/disaster-recovery.md
       - Runbooks:
           - runbook/README.md
           - runbook/failed-work.md
@@ -156,14 +170,15 @@ nav:
           - runbook/transactions-abort.md
           - runbook/worker-fails.md
   - Concepts:
-      - concepts/objections.md
-      - concepts/why-kafka.md
-      - concepts/durability.md
       - concepts/architecture.md
-      - concepts/consumers.md
+      - concepts/outcomes.md
       - concepts/guarantees.md
       - concepts/ordering.md
+      - concepts/consumers.md
       - concepts/failover.md
+      - concepts/durability.md
+      - concepts/why-kafka.md
+      - concepts/objections.md
       - concepts/authentication.md
       - concepts/personal-data.md
       - concepts/randomized-test.md
@@ -179,8 +194,6 @@ nav:
       - reference/security.md
       - reference/gateway.md
       - reference/personal-data.md
-      - reference/compare.md
-      - reference/experiments.md
       - Benchmarks:
           - benchmarks/README.md
           - benchmarks/peers.md
