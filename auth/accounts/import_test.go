@@ -32,6 +32,8 @@ func TestImportReportsEachInvalidLine(t *testing.T) {
 		`{"email": "b@example.org", "name": "B", "passwordHash": "secret"}`: "passwordHash: must be",
 		`{"email": "b@example.org"}`:                                        "name: must have",
 		`b@example.org,` + rest:                                             "it is not one JSON object",
+		"{\"name\": \"K\xe4the\"}":                                          "it is not valid UTF-8; convert the file",
+		"\xff\xfe{\x00}\x00":                                                "it is not valid UTF-8; convert the file",
 		strings.Repeat("x", 10_000):                                         "it has more than",
 	} {
 		_, err := parseImport([]byte(valid+line+"\n{"), roles)

@@ -60,11 +60,10 @@ func (s *Service) requestAddress(c *call) error {
 			return mail.Message{}, err
 		}
 
+		if !s.addressChangeMails.allow(email, s.cfg.Now()) {
+			return mail.Message{}, nil
+		}
 		if holder.exists {
-			if !s.mailLimiter.allow(email, s.cfg.Now()) {
-				return mail.Message{}, nil
-			}
-
 			return s.cfg.Templates.Notice(mail.AddressTaken, recipientOf(holder.state))
 		}
 

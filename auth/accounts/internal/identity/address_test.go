@@ -65,7 +65,6 @@ func TestChangeOfAddress(t *testing.T) {
 func TestAddressesOfOthers(t *testing.T) {
 	f, c, _ := newLoggedInFixture(t, options{})
 	f.register("bob@example.org")
-	f.advance(15 * time.Minute) // until then, the address gets no other mail
 	c.login(ada, goodPassword).expect(200, "")
 	c.post("/v1/me/email", object{"email": "bob@example.org"}).expect(202, "")
 	if m := f.mail(); m.To != "bob@example.org" || strings.Contains(m.Text.Reveal(), "token") {

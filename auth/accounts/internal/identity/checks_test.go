@@ -95,7 +95,7 @@ func TestASVS_10_3_3_IdentityIsIssuerAndSubject(t *testing.T) {
 	old := c.access
 	_, err := f.services[0].Forget(t.Context(), id)
 	must(t, err)
-	f.advance(15 * time.Minute) // until then, the address gets no other mail
+	f.advance(time.Minute) // until then, the address gets no other mail
 	f.register(ada)
 	c.login(ada, goodPassword).expect(200, "")
 	if next := claims(); next["sub"] == id || next["sub"] == "" {
@@ -734,7 +734,7 @@ func TestNobodyPreparesAnAccount(t *testing.T) {
 	}
 }
 
-// Anybody can enter an address again and again. Its owner gets four mails an hour at most.
+// Anybody can enter an address again and again. Its owner gets three mails in 15 minutes at most.
 func TestRegistrationMailsAreLimited(t *testing.T) {
 	f := newFixture(t, options{})
 	for range 60 {
@@ -743,7 +743,7 @@ func TestRegistrationMailsAreLimited(t *testing.T) {
 		f.advance(time.Minute)
 	}
 
-	if n := len(f.mails); n != 4 {
+	if n := len(f.mails); n != 12 {
 		t.Errorf("%d mails were sent within an hour", n)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -141,4 +143,35 @@ func TestFailedLoginsArePaddedWhileImportedHashesExist(t *testing.T) {
 	hashes, err = f.accounts.ImportedHashes(t.Context())
 	must(t, err)
 	assert.Empty(t, hashes)
+}
+
+// A new process answers no login before it has measured the imported hashes.
+func TestLoginsWaitUntilThePaddingIsKnown(t *testing.T) {
+	var cfg identity.Config
+	f := newFixture(t, options{change: func(first *identity.Config) { cfg = *first }})
+	f.importUsers(200, importLine("b@example.org", bcryptHash))
+	f.do("6f1f0c9e-3b0a-4c56-9d53-0d6f1f3c7a10", &userv1.RegisterUser{
+		Email:      "damaged@example.org",
+		Name:       "Damaged",
+		Credential: "imported:$2y$99" + bcryptHash[6:],
+	})
+	cfg.Passwords = slowBcrypt{cfg.Passwords}
+	newProcess := func(timeout time.Duration) *client {
+		cfg.Timeout = timeout
+		service, err := identity.New(cfg)
+		must(t, err)
+		c := f.client()
+		c.instance = len(f.services)
+		f.services = append(f.services, service)
+		return c
+	}
+	newProcess(time.Second).login("nobody@example.org", otherPassword).expect(503, "unavailable")
+
+	c := newProcess(time.Minute)
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { assert.NoError(t, f.services[c.instance].Run(t.Context())) })
+	start := time.Now()
+	c.login("nobody@example.org", otherPassword).expect(401, "invalid_credentials")
+	assert.GreaterOrEqual(t, time.Since(start), 2*slowBcryptTime)
 }

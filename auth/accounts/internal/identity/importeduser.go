@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/google/uuid"
 
@@ -37,6 +38,10 @@ func (u ImportedUser) Email() string { return u.command.GetEmail() }
 // ParseImportedUser parses and validates a JSON object. availableRoles are the roles that users can have. The error
 // lists all invalid fields, and quotes neither the hash nor personal data.
 func ParseImportedUser(data json.RawMessage, availableRoles []string) (ImportedUser, error) {
+	if !utf8.Valid(data) {
+		return ImportedUser{}, errors.New("it is not valid UTF-8; convert the file to UTF-8, for example with iconv")
+	}
+
 	var line importLine
 	if err := strictjson.Decode(data, &line); err != nil {
 		if !json.Valid(data) {

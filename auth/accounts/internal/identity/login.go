@@ -29,6 +29,10 @@ func (s *Service) login(c *call) error {
 		return invalidRequest(event.FieldError{Field: "password", Message: "must have 1 to 4096 bytes"})
 	}
 
+	if err := s.awaitPadding(c.ctx); err != nil {
+		return err
+	}
+
 	passwordAttempt, err := s.attemptPassword(c, email, secret.Of(in.Password))
 	if err != nil {
 		if passwordAttempt != nil && passwordAttempt.wrongPasswordTime > 0 {

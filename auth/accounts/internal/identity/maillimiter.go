@@ -2,59 +2,92 @@ package identity
 
 import (
 	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 )
 
-const (
-	// mailInterval is the minimum time between two mails to the same address, for mails that any client can trigger
-	// repeatedly.
-	mailInterval = 15 * time.Minute
-	// maxTrackedAddresses is the maximum number of addresses that are remembered.
-	maxTrackedAddresses = 10_000
-)
+// maxTrackedMailboxes is the maximum number of mailboxes that are remembered.
+const maxTrackedMailboxes = 10_000
 
-// mailLimiter limits this process to one mail per address in each mailInterval. The zero value is ready to use. It is
-// safe for concurrent use.
+// mailLimiter limits this process to user.MaxMailsPerPeriod mails per mailbox in each user.MailPeriod, and to one mail
+// per address in each user.MailInterval. The zero value is ready to use. It is safe for concurrent use.
 type mailLimiter struct {
 	mu sync.Mutex
-	// lastSent maps an e-mail address to the time of the last mail to it.
-	lastSent map[string]time.Time
+	// sent maps a result of mailboxOf to its recent mails, oldest first.
+	sent map[string][]sentMail
+}
+
+type sentMail struct {
+	to string
+	at time.Time
+}
+
+// mailboxOf returns the same text for normalised addresses that probably reach the same mailbox: many providers ignore
+// a +tag (RFC 5233), and Gmail also ignores dots.
+func mailboxOf(address string) string {
+	local, domain, _ := strings.Cut(address, "@")
+	base, _, _ := strings.Cut(local, "+")
+	return strings.ReplaceAll(base, ".", "") + "@" + domain
 }
 
 // allow reports whether a mail may be sent to the address now. If so, it records the mail as sent.
 func (r *mailLimiter) allow(to string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last, ok := r.lastSent[to]; ok && now.Sub(last) < mailInterval {
+	mailbox := mailboxOf(to)
+	recent := recentMails(r.sent[mailbox], now)
+	isTooSoon := slices.ContainsFunc(recent, func(m sentMail) bool {
+		return m.to == to && now.Sub(m.at) < user.MailInterval
+	})
+	if isTooSoon || len(recent) >= user.MaxMailsPerPeriod {
 		return false
 	}
-	if r.lastSent == nil {
-		r.lastSent = map[string]time.Time{}
+	if r.sent == nil {
+		r.sent = map[string][]sentMail{}
 	}
-	if len(r.lastSent) >= maxTrackedAddresses {
+	if len(r.sent) >= maxTrackedMailboxes {
 		r.makeRoom(now)
 	}
 
-	r.lastSent[to] = now
+	r.sent[mailbox] = append(recent, sentMail{to: to, at: now})
 	return true
 }
 
-// forget permits the next mail to the address immediately.
+// recentMails returns the mails that still count.
+func recentMails(mails []sentMail, now time.Time) []sentMail {
+	for len(mails) > 0 && now.Sub(mails[0].at) >= user.MailPeriod {
+		mails = mails[1:]
+	}
+
+	return mails
+}
+
+// forget stops counting the last mail to the address. The other mails to its mailbox still count, because an attacker
+// may know a sub-address for which mails fail.
 func (r *mailLimiter) forget(to string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.lastSent, to)
+	mailbox := mailboxOf(to)
+	for i, m := range slices.Backward(r.sent[mailbox]) {
+		if m.to == to {
+			r.sent[mailbox] = slices.Delete(r.sent[mailbox], i, i+1)
+			return
+		}
+	}
 }
 
 // makeRoom removes expired entries and, if that is not enough, arbitrary entries.
 func (r *mailLimiter) makeRoom(now time.Time) {
-	maps.DeleteFunc(r.lastSent, func(_ string, last time.Time) bool { return now.Sub(last) >= mailInterval })
-	for to := range r.lastSent {
-		if len(r.lastSent) < maxTrackedAddresses {
+	maps.DeleteFunc(r.sent, func(_ string, mails []sentMail) bool { return len(recentMails(mails, now)) == 0 })
+	for mailbox := range r.sent {
+		if len(r.sent) < maxTrackedMailboxes {
 			return
 		}
 
-		delete(r.lastSent, to)
+		delete(r.sent, mailbox)
 	}
 }

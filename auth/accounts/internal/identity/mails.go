@@ -72,7 +72,9 @@ func (s *Service) sendMail(ctx context.Context, message mail.Message) error {
 	case errors.Is(err, event.ErrInvalid):
 		s.cfg.OnMail(mailRejected)
 	default:
-		s.mailLimiter.forget(message.To) // The user can try again as soon as the server works.
+		// The user can try again as soon as the server works.
+		s.registrationMails.forget(message.To)
+		s.addressChangeMails.forget(message.To)
 		s.cfg.OnMail(mailFailed)
 	}
 

@@ -4,11 +4,13 @@ package identity_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/fstest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
@@ -82,4 +84,60 @@ func TestMailsAreCounted(t *testing.T) {
 	assert.Equal(t, []string{"failed"}, register(ada, event.ErrConfig))
 	assert.Equal(t, []string{"sent"}, register(ada, event.ErrUnavailable, nil))
 	assert.Equal(t, []string{"rejected"}, register("typo@example.org", event.ErrInvalid))
+}
+
+// takeMails waits for the background tasks, and returns the mails that the test has not yet read.
+func (f *fixture) takeMails() (mails []mail.Message) {
+	f.settle()
+	for len(f.mails) > 0 {
+		mails = append(mails, <-f.mails)
+	}
+
+	return mails
+}
+
+// The process cannot know that a mail was lost, so a user can always request a few. An earlier link stays valid.
+func TestLostMailsCanBeRequestedAgain(t *testing.T) {
+	f := newFixture(t, options{})
+	requestTwiceAMinute := func(path string) (mails []mail.Message) {
+		for i := range 30 {
+			f.client().post(path, object{"email": ada}).expect(202, "")
+			mails = append(mails, f.takeMails()...)
+			require.Len(t, mails, min(i/2+1, 3), "%s, request %d", path, i)
+			f.advance(30 * time.Second)
+		}
+
+		return mails
+	}
+	invitations := requestTwiceAMinute("/v1/auth/register")
+	form := object{"token": tokenIn(t, invitations[0]), "name": "Ada", "password": goodPassword}
+	f.client().post("/v1/auth/confirm", form).expect(204, "")
+
+	resets := requestTwiceAMinute("/v1/auth/password/reset")
+	const confirm = "/v1/auth/password/reset/confirm"
+	f.client().post(confirm, object{"token": tokenIn(t, resets[1]), "new": otherPassword}).expect(204, "")
+	f.client().post(confirm, object{"token": tokenIn(t, resets[2]), "new": goodPassword}).expect(422, "token_invalid")
+}
+
+func TestSubAddressesShareTheMailLimit(t *testing.T) {
+	f, c, _ := newLoggedInFixture(t, options{})
+	f.register("victim+a@example.org")
+	f.register("victim+b@example.org") // a different account
+	for i := range 60 {
+		f.client().post("/v1/auth/register", object{"email": fmt.Sprintf("victim+%d@example.org", i)}).expect(202, "")
+	}
+
+	assert.Len(t, f.takeMails(), 1)
+	for _, email := range []string{"victim@example.org", "Vic.tim@example.org", "victim@example.net"} {
+		f.client().post("/v1/auth/register", object{"email": email}).expect(202, "")
+	}
+
+	assert.Equal(t, "victim@example.net", f.mail().To)
+	assert.Empty(t, f.takeMails())
+	for i := range 5 {
+		c.post("/v1/me/email", object{"email": fmt.Sprintf("victim+%d@example.org", i)}).expect(202, "")
+		f.advance(time.Minute)
+	}
+
+	assert.Len(t, f.takeMails(), 3, "changes of the address")
 }

@@ -3,7 +3,6 @@ package identity
 import (
 	"crypto/rand"
 	"crypto/sha256"
-	"crypto/subtle"
 	"encoding/base64"
 	"strings"
 
@@ -43,9 +42,6 @@ func (t mailToken) hash() []byte {
 	sum := sha256.Sum256(b[:])
 	return sum[:]
 }
-
-// matches reports, in constant time, whether hash is the hash of the token.
-func (t mailToken) matches(hash []byte) bool { return subtle.ConstantTimeCompare(t.hash(), hash) == 1 }
 
 // link returns a link to a page. The token follows the #, which browsers do not send to servers.
 func (t mailToken) link(page string) secret.Text {

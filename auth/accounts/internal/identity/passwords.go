@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
 	typev1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/type/v1"
@@ -24,7 +25,7 @@ func (s *Service) changePassword(c *call) error {
 		return invalidRequest(event.FieldError{Field: "current", Message: "must have 1 to 4096 bytes"})
 	}
 
-	user := c.caller.User
+	userID := c.caller.User
 	if err := s.checkNewPassword(c.caller.user, secret.Of(in.New)); err != nil {
 		return err
 	}
@@ -34,7 +35,7 @@ func (s *Service) changePassword(c *call) error {
 		return err
 	}
 	defer leave()
-	attempt, err := s.beginAttempt(c, account{id: user, exists: true}, factorPassword)
+	attempt, err := s.beginAttempt(c, account{id: userID, exists: true}, factorPassword)
 	if err != nil {
 		return err
 	}
@@ -49,7 +50,7 @@ func (s *Service) changePassword(c *call) error {
 		return err
 	}
 
-	_, err = s.cfg.Accounts.Users.Do(c.ctx, user, &userv1.ChangePassword{
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, userID, &userv1.ChangePassword{
 		Attempt:           attempt.id,
 		CredentialVersion: attempt.state.GetCredentialVersion(),
 		Credential:        newHash,
@@ -120,7 +121,7 @@ func (s *Service) prepareResetMail(
 		return mail.Message{}, nil
 	}
 
-	// After a timeout, the token may have been recorded, and then no other token can replace it for a while. Retries
+	// After a timeout, the token may have been recorded, and then another token is rejected for a while. Retries
 	// therefore send the same token.
 	token := newMailToken(acct.id)
 	request := &userv1.RequestPasswordReset{
@@ -168,8 +169,8 @@ func (s *Service) confirmReset(c *call) error {
 
 	// Check the token first, because the password check rejects passwords that contain the user's name or address.
 	// Without a valid token, an attacker could use that check to guess them.
-	switch pending := row.State.GetPasswordReset(); {
-	case !token.matches(pending.GetToken()), row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
+	switch pending := user.PendingReset(row.State, token.hash()); {
+	case pending == nil, row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
 		return publicRejections["token_invalid"]
 	case !s.cfg.Now().Before(pending.GetExpiresAt().AsTime()):
 		return publicRejections["token_expired"]

@@ -84,7 +84,7 @@ func tooManyAttempts(wait time.Duration) *problem {
 // publicRejections are the rejections that callers may see, by code. They concern only the caller's own account.
 var publicRejections = map[string]*problem{
 	"token_invalid": newProblem(http.StatusUnprocessableEntity, "token_invalid", "Token invalid",
-		"The token is not the last one that was sent, or has already been used."),
+		"The token is unknown, or has already been used or replaced."),
 	"token_expired": newProblem(http.StatusUnprocessableEntity, "token_expired", "Token expired",
 		"The token has expired; request a new one."),
 	"reauthentication_required": newProblem(http.StatusForbidden, "reauthentication_required",

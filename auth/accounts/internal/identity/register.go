@@ -61,7 +61,7 @@ func (s *Service) register(c *call) error {
 	now := s.cfg.Now()
 	language := s.requestedLanguage(c)
 	s.sendMailLater("send a registration mail", func(context.Context) (mail.Message, error) {
-		if !s.mailLimiter.allow(email, now) {
+		if !s.registrationMails.allow(email, now) {
 			return mail.Message{}, nil
 		}
 		if acct.exists {

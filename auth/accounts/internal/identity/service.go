@@ -26,10 +26,13 @@ type Service struct {
 	// backgroundSlots limits the tasks that continue after a response. mailSlots is a separate limit for mails: an
 	// unresponsive mail server blocks each mail task until its timeout, and logins must not wait for that.
 	backgroundSlots, mailSlots taskSlots
-	// mailLimiter limits the mails that clients can trigger by entering an address.
-	mailLimiter mailLimiter
+	// registrationMails and addressChangeMails limit the mails that clients can trigger by entering an address. They
+	// are separate, so that anonymous clients cannot prevent a change of address.
+	registrationMails, addressChangeMails mailLimiter
 	// padding is the time.Duration to which the verification of a wrong password is extended: see padFailure.
 	padding atomic.Int64
+	// paddingKnown is closed when padding has been set for the first time.
+	paddingKnown chan struct{}
 }
 
 // keys contains separate keys for each purpose. All are derived from Config.Secrets.
@@ -71,6 +74,7 @@ func New(cfg Config) (*Service, error) {
 	}
 	s.backgroundSlots = make(taskSlots, maxBackgroundTasks)
 	s.mailSlots = make(taskSlots, maxBackgroundTasks)
+	s.paddingKnown = make(chan struct{})
 	s.routes = s.routeTable()
 	s.handler = s.newHandler()
 	return s, nil

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 )
 
@@ -109,16 +110,35 @@ func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 func TestMailLimiterIsBounded(t *testing.T) {
 	var r mailLimiter
 	now := time.Now()
-	for i := range maxTrackedAddresses + 10 {
+	for i := range maxTrackedMailboxes + 10 {
 		if !r.allow(strconv.Itoa(i), now) {
 			t.Fatalf("%d is not new", i)
 		}
 	}
 
-	if len(r.lastSent) != maxTrackedAddresses || r.allow(strconv.Itoa(maxTrackedAddresses+9), now.Add(mailInterval-1)) {
-		t.Errorf("%d are remembered, want %d, including the last", len(r.lastSent), maxTrackedAddresses)
+	last := strconv.Itoa(maxTrackedMailboxes + 9)
+	if len(r.sent) != maxTrackedMailboxes || r.allow(last, now.Add(user.MailInterval-1)) {
+		t.Errorf("%d are remembered, want %d, including the last", len(r.sent), maxTrackedMailboxes)
 	}
-	if !r.allow("another", now.Add(mailInterval)) || len(r.lastSent) != 1 {
-		t.Errorf("%d are remembered after the interval", len(r.lastSent))
+	if !r.allow("another", now.Add(user.MailPeriod)) || len(r.sent) != 1 {
+		t.Errorf("%d are remembered after the interval", len(r.sent))
+	}
+}
+
+func TestAFailedMailDoesNotResetTheLimitOfItsMailbox(t *testing.T) {
+	var r mailLimiter
+	now := time.Now()
+	allowed := 0
+	for i := range 10 {
+		if r.allow("ada+"+strconv.Itoa(i)+"@example.org", now) {
+			allowed++
+		}
+
+		r.allow("ada+fails@example.org", now)
+		r.forget("ada+fails@example.org")
+	}
+
+	if allowed != user.MaxMailsPerPeriod {
+		t.Errorf("%d mails were allowed, want %d", allowed, user.MaxMailsPerPeriod)
 	}
 }

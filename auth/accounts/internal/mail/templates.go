@@ -37,7 +37,7 @@ type TemplatesConfig struct {
 type Templates struct {
 	product         string
 	defaultLanguage string
-	// languages are the default language and the languages of the application's templates, sorted.
+	// languages are the built-in language and the languages of the application's templates, sorted.
 	languages []string
 	// custom are the application's templates, by kind and language.
 	custom  map[Kind]map[string]*template.Template
@@ -77,19 +77,18 @@ func NewTemplates(cfg TemplatesConfig) (*Templates, error) {
 		}
 	}
 
-	languages := map[string]bool{}
+	languages := map[string]bool{builtInLanguage: true}
 	for _, byLanguage := range t.custom {
 		for name := range byLanguage {
 			languages[name] = true
 		}
 	}
 
-	if defaultLanguage != builtInLanguage && !languages[defaultLanguage] {
+	if !languages[defaultLanguage] {
 		return nil, fmt.Errorf("%w: the default language %s has no templates, such as %s",
 			event.ErrConfig, defaultLanguage, fileName(Register, defaultLanguage))
 	}
 
-	languages[defaultLanguage] = true
 	t.languages = slices.Sorted(maps.Keys(languages))
 	return t, nil
 }
@@ -211,11 +210,12 @@ func (t *Templates) Missing() []string {
 // the default language, and finally returns the built-in template.
 func (t *Templates) find(kind Kind, wanted string) (*template.Template, string) {
 	available := map[string]*template.Template{}
-	if slices.Contains(t.languages, builtInLanguage) {
+	maps.Copy(available, t.custom[kind])
+	// The application's text in any variant of English replaces the built-in text.
+	if _, isReplaced := closestLanguage(slices.Sorted(maps.Keys(available)), builtInLanguage); !isReplaced {
 		maps.Copy(available, t.builtIn[kind])
 	}
 
-	maps.Copy(available, t.custom[kind])
 	languages := slices.Sorted(maps.Keys(available))
 	for _, candidate := range []string{wanted, t.defaultLanguage} {
 		if language, found := closestLanguage(languages, candidate); found {

@@ -2,6 +2,7 @@ package mail
 
 import (
 	"net/mail"
+	"os"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -79,7 +80,8 @@ func TestTheClosestLanguageIsChosen(t *testing.T) {
 		{Register, "zh-TW", "zh-Hant"},
 		{Register, "zh-CN", "zh-Hans"},
 		{Register, "ja", "fr"},
-		{Register, "en", "fr"},
+		{Register, "en", "en"},
+		{Register, "en-US", "en"},
 		{Register, "", "fr"},
 		{ResetPassword, "de-CH", "de"},
 		{ResetPassword, "pt", "en"},
@@ -96,6 +98,7 @@ func TestTheClosestLanguageIsChosen(t *testing.T) {
 	for header, want := range map[string]string{
 		"de-AT,de;q=0.9":           "de-AT",
 		"ja, fr;q=0.5, de;q=0.8":   "de",
+		"en-US,en,de;q=0.5":        "en-US",
 		"de;q=0, fr":               "fr",
 		"ja":                       "ja",
 		"*":                        "",
@@ -105,6 +108,37 @@ func TestTheClosestLanguageIsChosen(t *testing.T) {
 	} {
 		assert.Equal(t, want, templates.Negotiate(header), "Accept-Language: %.30s", header)
 	}
+}
+
+func TestAnyVariantOfEnglishReplacesTheBuiltInText(t *testing.T) {
+	templates, err := NewTemplates(TemplatesConfig{Product: "Shop", Files: folder("register.en-GB.txt")})
+	require.NoError(t, err)
+	for _, language := range []string{"en", "en-US", "ja"} {
+		m, err := templates.WithLink(Register, Recipient{Address: ada.Address, Language: language}, link)
+		require.NoError(t, err)
+		assert.Equal(t, "register.en-GB.txt", m.Subject, language)
+	}
+}
+
+// Users of the binary have no source code, so the guide must name every mail and its variables.
+func TestTheGuideDescribesTheTemplates(t *testing.T) {
+	content, err := os.ReadFile("../../../../docs/guides/account-mails.md")
+	require.NoError(t, err)
+	guide := string(content)
+	for _, kind := range kinds {
+		_, rest, found := strings.Cut(guide, "| `"+fileName(kind, "LANGUAGE")+"` |")
+		require.True(t, found, "the guide has a row for %s", kind)
+		row, _, _ := strings.Cut(rest, "\n")
+		for name := range kind.variables("", "") {
+			if name != "Product" {
+				assert.Contains(t, row, "`."+name+"`")
+			}
+		}
+	}
+
+	example, err := builtInFiles.ReadFile("templates/register.en.txt")
+	require.NoError(t, err)
+	assert.Contains(t, guide, string(example))
 }
 
 func TestATemplateFromWindowsReplacesTheBuiltInText(t *testing.T) {

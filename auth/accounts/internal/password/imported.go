@@ -77,12 +77,9 @@ func parseBcrypt(hash, costText string) (matcher, error) {
 
 func parseArgon2(variant, paramsText, saltText, keyText string) (matcher, error) {
 	params, ok := parseArgon2Params(paramsText)
-	if !ok {
-		return nil, errors.New("must have valid values for the parameters m, t and p, and no other parameters")
-	}
-	if params.Memory > maxImportedMemory || params.Memory*params.Time > maxImportedWork {
-		return nil, fmt.Errorf("has m=%d and t=%d; m must be at most %d, and m times t at most %d",
-			params.Memory, params.Time, maxImportedMemory, maxImportedWork)
+	if !ok || params.Memory > maxImportedMemory || params.Memory*params.Time > maxImportedWork {
+		return nil, fmt.Errorf("must have exactly the parameters m (8 times p to %d), t (1 to %d) and p (1 to %d), "+
+			"and m times t must be at most %d", maxImportedMemory, maxTime, maxThreads, maxImportedWork)
 	}
 
 	salt, err := base64.RawStdEncoding.DecodeString(saltText)

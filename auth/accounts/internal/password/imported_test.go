@@ -73,6 +73,11 @@ func TestImportRejectsMalformedAndExpensiveHashes(t *testing.T) {
 		assert.NotRegexp(t, "rNjwy|FOKWO|plain", err.Error())
 	}
 
+	for _, params := range []string{"m=4194304,t=1,p=1", "m=131073,t=1,p=1", "m=1024,t=65,p=1", "m=1024,t=1,p=65"} {
+		_, err := Import(withParams(params))
+		assert.ErrorContains(t, err, "m (8 times p to 131072), t (1 to 64) and p (1 to 64)", params)
+	}
+
 	for _, hash := range []string{"$2b$14" + bcryptHash[6:], withParams("m=131072,t=8,p=8")} {
 		_, err := Import(hash)
 		assert.NoError(t, err, hash)

@@ -12,11 +12,11 @@ const (
 	// CodeLocked: the user is locked (all commands except BeginAttempt and those of administrators).
 	CodeLocked = "user_locked"
 
-	// CodeTokenInvalid: the token is not the last one sent, or has been used (ResetPassword, ChangeEmail).
+	// CodeTokenInvalid: the token is unknown, or has been used or replaced (ResetPassword, ChangeEmail).
 	CodeTokenInvalid = "token_invalid"
-	// CodeTokenExpired: the token is the last one sent, but has expired (ResetPassword, ChangeEmail).
+	// CodeTokenExpired: the token is known, but has expired (ResetPassword, ChangeEmail).
 	CodeTokenExpired = "token_expired"
-	// CodeMailSentRecently: a mail was sent less than MailInterval ago, or its token must not be replaced yet
+	// CodeMailSentRecently: a mail was sent less than MailInterval ago, or MaxMailsPerPeriod is reached
 	// (RequestPasswordReset, RequestEmailChange).
 	CodeMailSentRecently = "mail_sent_recently"
 

@@ -100,12 +100,12 @@ func (d decision) checkActive() error {
 	return d.checkExists()
 }
 
-// checkToken rejects a token that has expired, or that differs from the pending token (the token that was last mailed
+// checkToken rejects a token that has expired, or that differs from the pending token (the token that was mailed
 // to the user).
 func (d decision) checkToken(pending *userv1.PendingToken, token []byte) error {
 	switch {
 	case pending == nil || !bytes.Equal(pending.GetToken(), token):
-		return event.Reject(CodeTokenInvalid, "the token is not the last one sent to user %s, or has been used", d.id)
+		return event.Reject(CodeTokenInvalid, "the token is not pending for user %s", d.id)
 	case d.hasPassed(pending.GetExpiresAt()):
 		return event.Reject(CodeTokenExpired, "the token has expired; request a new one")
 	}

@@ -18,8 +18,8 @@
 //	RehashPassword        PasswordRehashed; credential_changed
 //	ChangePassword        AttemptSucceeded, PasswordChanged; rejected like CompleteAttempt;
 //	                      reauthentication_required in a session without the second factor that the user has
-//	RequestPasswordReset  PasswordResetRequested; mail_sent_recently for half of the lifetime of the previous token,
-//	                      or for a minute from a known device; − with the pending token
+//	RequestPasswordReset  PasswordResetRequested; mail_sent_recently for a minute, and from an unknown device after
+//	                      three requests in 15 minutes; − with a pending token
 //	ResetPassword         PasswordReset; token_invalid, token_expired
 //	BeginTotpEnrolment    TotpEnrolmentBegun; reauthentication_required, totp_already_active
 //	ActivateTotp          TotpActivated; reauthentication_required, totp_not_enrolled, totp_already_active,

@@ -32,11 +32,14 @@ var eventHandlers = []decider.Option{
 		}
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordResetRequested) {
-		s.PasswordReset = &userv1.PendingToken{
+		s.PasswordResets = slices.DeleteFunc(s.PasswordResets, func(pending *userv1.PendingToken) bool {
+			return !e.GetRequestedAt().AsTime().Before(pending.GetExpiresAt().AsTime())
+		})
+		s.PasswordResets = append(s.PasswordResets, &userv1.PendingToken{
 			Token:     e.GetToken(),
 			ExpiresAt: e.GetExpiresAt(),
 			SentAt:    e.GetRequestedAt(),
-		}
+		})
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordReset) {
 		replacePassword(s, e.GetCredential(), e.GetCredentialVersion(), e.GetResetAt())
@@ -100,7 +103,7 @@ var eventHandlers = []decider.Option{
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.EmailChanged) {
 		s.Email = e.GetEmail()
-		s.PasswordReset = nil // The reset token was sent to the old address.
+		s.PasswordResets = nil // The reset tokens were sent to the old address.
 	}),
 	decider.Apply(func(s *userv1.UserState, _ *userv1.UserErased) { proto.Reset(s) }),
 }
@@ -111,14 +114,14 @@ func setStatus(s *userv1.UserState, status userv1.UserStatus, reason string, sin
 	s.Since = since
 }
 
-// replacePassword stores the new password hash. It also discards the attempts with the old password, a pending reset
-// token, and a pending change of the e-mail address.
+// replacePassword stores the new password hash. It also discards the attempts with the old password, all pending reset
+// tokens, and a pending change of the e-mail address.
 func replacePassword(s *userv1.UserState, credential string, version int64, at *timestamppb.Timestamp) {
 	s.Credential = credential
 	s.CredentialVersion = version
 	s.PasswordChangedAt = at
 	s.Password = nil
-	s.PasswordReset = nil
+	s.PasswordResets = nil
 	s.EmailChange = nil // An attacker who knew the old password may have requested the change.
 }
 

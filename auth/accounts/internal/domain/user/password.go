@@ -1,7 +1,7 @@
 package user
 
 import (
-	"time"
+	"crypto/subtle"
 
 	"google.golang.org/protobuf/proto"
 
@@ -63,11 +63,11 @@ func (d decision) requestPasswordReset(command *userv1.RequestPasswordReset) (de
 	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
-	if d.checkToken(d.state.GetPasswordReset(), command.GetToken()) == nil {
+	if d.checkToken(PendingReset(d.state, command.GetToken()), command.GetToken()) == nil {
 		return nil, nil
 	}
 
-	if err := d.checkResetReplaceable(command.GetOrigin().GetDevice()); err != nil {
+	if err := d.checkResetLimit(command.GetOrigin().GetDevice()); err != nil {
 		return nil, err
 	}
 
@@ -79,23 +79,34 @@ func (d decision) requestPasswordReset(command *userv1.RequestPasswordReset) (de
 	})
 }
 
-// checkResetReplaceable rejects a new reset token during the first half of the previous token's lifetime. Otherwise,
-// anyone who knows an address could invalidate each link a minute after it was mailed. A request from a device that the
-// user has logged in from only has to wait for MailInterval, because the first mail may have been lost.
-func (d decision) checkResetReplaceable(device []byte) error {
-	pending := d.state.GetPasswordReset()
-	if err := d.checkMailInterval(pending); err != nil {
-		return err
-	}
-	if pending == nil || deviceIndex(d.state, device) >= 0 {
-		return nil
+// checkResetLimit limits the reset mails that anyone who knows the address can cause. Such requests cannot lock the
+// owner out, because each of them mails a token and leaves the earlier tokens valid. A request from a device that the
+// user has logged in from only has to wait for MailInterval.
+func (d decision) checkResetLimit(device []byte) error {
+	recent := 0
+	for _, pending := range d.state.GetPasswordResets() {
+		if err := d.checkMailInterval(pending); err != nil {
+			return err
+		}
+		if d.now.Sub(pending.GetSentAt().AsTime()) < MailPeriod {
+			recent++
+		}
 	}
 
-	sent := pending.GetSentAt().AsTime()
-	expires := pending.GetExpiresAt().AsTime()
-	if halfway := sent.Add(expires.Sub(sent) / 2); d.now.Before(halfway) {
-		return event.Reject(CodeMailSentRecently, "the last token that was mailed cannot be replaced before %s",
-			halfway.UTC().Format(time.RFC3339))
+	if recent >= MaxMailsPerPeriod && deviceIndex(d.state, device) < 0 {
+		return event.Reject(CodeMailSentRecently, "%d tokens were mailed in the last %s", recent, MailPeriod)
+	}
+
+	return nil
+}
+
+// PendingReset returns the user's password reset token with the given hash, even if it has expired, or nil. It compares
+// in constant time.
+func PendingReset(state *userv1.UserState, tokenHash []byte) *userv1.PendingToken {
+	for _, pending := range state.GetPasswordResets() {
+		if subtle.ConstantTimeCompare(pending.GetToken(), tokenHash) == 1 {
+			return pending
+		}
 	}
 
 	return nil
@@ -107,7 +118,7 @@ func (d decision) resetPassword(command *userv1.ResetPassword) (decider.Events, 
 		return nil, err
 	}
 
-	if err := d.checkToken(d.state.GetPasswordReset(), command.GetToken()); err != nil {
+	if err := d.checkToken(PendingReset(d.state, command.GetToken()), command.GetToken()); err != nil {
 		return nil, err
 	}
 

@@ -160,8 +160,8 @@ func TestASVS_6_4_3_ResetKeepsMFA(t *testing.T) {
 	done.WhenCommand(cmd(130, reset)).ThenRejected(user.CodeTokenInvalid)
 }
 
-// Requesting resets again and again does not invalidate the owner's links, because each token is protected for half of
-// its lifetime. Owners whose mail was lost can request another one then, or after a minute from a known device.
+// Owners whose mail was lost can request another one after a minute. Strangers can cause only a few mails, and cannot
+// invalidate the owner's links. The use of one link invalidates the others.
 func TestResetsOfOthersKeepTheToken(t *testing.T) {
 	requestReset := func(token byte, from *typev1.Origin) *userv1.RequestPasswordReset {
 		return &userv1.RequestPasswordReset{Token: hash(token), ValidFor: seconds(1800), Origin: from}
@@ -172,23 +172,35 @@ func TestResetsOfOthersKeepTheToken(t *testing.T) {
 		RememberedAt: at(3),
 	}))
 	sim.mustAccept(requestReset('a', stranger))
-	for range 14 {
-		sim.advance(time.Minute)
-		sim.mustReject(user.CodeMailSentRecently, requestReset('b', stranger))
-		sim.mustReject(user.CodeMailSentRecently, requestReset('b', nil))
+	for _, token := range []byte("bc") {
+		sim.advance(59 * time.Second)
+		sim.mustReject(user.CodeMailSentRecently, requestReset(token, stranger))
+		sim.advance(time.Second)
+		sim.mustAccept(requestReset(token, stranger))
 	}
 
-	sim.advance(59 * time.Second)
-	owner := *sim
-	owner.mustAccept(&userv1.ResetPassword{Token: hash('a'), Credential: "second"})
-	sim.mustReject(user.CodeMailSentRecently, requestReset('b', stranger))
-	sim.advance(time.Second)
-	sim.mustAccept(requestReset('b', stranger))
+	for range 12 {
+		sim.advance(time.Minute)
+		sim.mustReject(user.CodeMailSentRecently, requestReset('d', stranger))
+		sim.mustReject(user.CodeMailSentRecently, requestReset('d', nil))
+	}
 
+	sim.advance(time.Minute)
+	sim.mustAccept(requestReset('d', stranger))
 	sim.advance(59 * time.Second)
-	sim.mustReject(user.CodeMailSentRecently, requestReset('c', laptop))
+	sim.mustReject(user.CodeMailSentRecently, requestReset('e', laptop))
 	sim.advance(time.Second)
-	sim.mustAccept(requestReset('c', laptop))
+	for _, token := range []byte("efg") {
+		sim.mustAccept(requestReset(token, laptop))
+		sim.advance(time.Minute)
+	}
+
+	sim.advance(11 * time.Minute)
+	sim.mustReject(user.CodeTokenExpired, &userv1.ResetPassword{Token: hash('a'), Credential: "second"})
+	sim.mustAccept(requestReset('h', laptop)) // removes the expired token
+	sim.mustReject(user.CodeTokenInvalid, &userv1.ResetPassword{Token: hash('a'), Credential: "second"})
+	sim.mustAccept(&userv1.ResetPassword{Token: hash('b'), Credential: "second"})
+	sim.mustReject(user.CodeTokenInvalid, &userv1.ResetPassword{Token: hash('h'), Credential: "third"})
 }
 
 // A request that is repeated because its outcome was lost is accepted, without an event, for as long as its token

@@ -11,9 +11,12 @@ import (
 
 // Limits for decisions.
 const (
-	// MailInterval is the minimum time between two mails of the same kind. The token of a password reset is protected
-	// for longer: see checkResetReplaceable.
+	// MailInterval is the minimum time between two mails of the same kind.
 	MailInterval = time.Minute
+	// MaxMailsPerPeriod is the number of mails of the same kind that strangers can cause in each MailPeriod. It is more
+	// than one, because a mail can be lost.
+	MaxMailsPerPeriod = 3
+	MailPeriod        = 15 * time.Minute
 	// EnrolmentTimeout is the time within which a new TOTP seed must be activated.
 	EnrolmentTimeout = 15 * time.Minute
 	// MaxAuthenticationAge is the maximum age of an authentication that permits changing a factor.

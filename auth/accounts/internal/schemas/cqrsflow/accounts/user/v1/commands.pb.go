@@ -431,9 +431,9 @@ func (x *ChangePassword) GetOrigin() *v1.Origin {
 	return nil
 }
 
-// RequestPasswordReset records a password reset token. The command is rejected while the previous token has more than
-// half of its lifetime left, or, from a known device, for a minute after the previous request. It changes nothing if it
-// repeats the previous token or if the user does not exist.
+// RequestPasswordReset records a password reset token. Earlier tokens stay valid. The command is rejected for a minute
+// after the previous request and, unless it comes from a known device, after three requests in 15 minutes. It changes
+// nothing if it repeats a valid token or if the user does not exist.
 type RequestPasswordReset struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the token.

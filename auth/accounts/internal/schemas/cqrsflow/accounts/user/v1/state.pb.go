@@ -511,8 +511,8 @@ type UserState struct {
 	CredentialVersion int64 `protobuf:"varint,10,opt,name=credential_version,json=credentialVersion,proto3" json:"credential_version,omitempty"`
 	// When the password was last changed or reset; unset until then.
 	PasswordChangedAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=password_changed_at,json=passwordChangedAt,proto3" json:"password_changed_at,omitempty"`
-	// The password reset token; unset if there is none.
-	PasswordReset *PendingToken `protobuf:"bytes,12,opt,name=password_reset,json=passwordReset,proto3" json:"password_reset,omitempty"`
+	// The password reset tokens, oldest first. A new token removes those that have expired.
+	PasswordResets []*PendingToken `protobuf:"bytes,12,rep,name=password_resets,json=passwordResets,proto3" json:"password_resets,omitempty"`
 	// Attempts with the password.
 	Password *Guard `protobuf:"bytes,13,opt,name=password,proto3" json:"password,omitempty"`
 	// The second factor, active or being enrolled; unset if there is none.
@@ -646,9 +646,9 @@ func (x *UserState) GetPasswordChangedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-func (x *UserState) GetPasswordReset() *PendingToken {
+func (x *UserState) GetPasswordResets() []*PendingToken {
 	if x != nil {
-		return x.PasswordReset
+		return x.PasswordResets
 	}
 	return nil
 }
@@ -765,7 +765,7 @@ const file_cqrsflow_accounts_user_v1_state_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\fR\x06device\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12?\n" +
 	"\rremembered_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\frememberedAt\x12\x1a\n" +
-	"\bfailures\x18\x04 \x01(\x05R\bfailures\"\x87\t\n" +
+	"\bfailures\x18\x04 \x01(\x05R\bfailures\"\x89\t\n" +
 	"\tUserState\x12=\n" +
 	"\x06status\x18\x01 \x01(\x0e2%.cqrsflow.accounts.user.v1.UserStatusR\x06status\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x120\n" +
@@ -780,8 +780,8 @@ const file_cqrsflow_accounts_user_v1_state_proto_rawDesc = "" +
 	"credential\x12-\n" +
 	"\x12credential_version\x18\n" +
 	" \x01(\x03R\x11credentialVersion\x12J\n" +
-	"\x13password_changed_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x11passwordChangedAt\x12N\n" +
-	"\x0epassword_reset\x18\f \x01(\v2'.cqrsflow.accounts.user.v1.PendingTokenR\rpasswordReset\x12<\n" +
+	"\x13password_changed_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x11passwordChangedAt\x12P\n" +
+	"\x0fpassword_resets\x18\f \x03(\v2'.cqrsflow.accounts.user.v1.PendingTokenR\x0epasswordResets\x12<\n" +
 	"\bpassword\x18\r \x01(\v2 .cqrsflow.accounts.user.v1.GuardR\bpassword\x123\n" +
 	"\x04totp\x18\x0e \x01(\v2\x1f.cqrsflow.accounts.user.v1.TotpR\x04totp\x122\n" +
 	"\x15second_factor_version\x18\x0f \x01(\x03R\x13secondFactorVersion\x12%\n" +
@@ -838,7 +838,7 @@ var file_cqrsflow_accounts_user_v1_state_proto_depIdxs = []int32{
 	8,  // 10: cqrsflow.accounts.user.v1.UserState.since:type_name -> google.protobuf.Timestamp
 	8,  // 11: cqrsflow.accounts.user.v1.UserState.registered_at:type_name -> google.protobuf.Timestamp
 	8,  // 12: cqrsflow.accounts.user.v1.UserState.password_changed_at:type_name -> google.protobuf.Timestamp
-	3,  // 13: cqrsflow.accounts.user.v1.UserState.password_reset:type_name -> cqrsflow.accounts.user.v1.PendingToken
+	3,  // 13: cqrsflow.accounts.user.v1.UserState.password_resets:type_name -> cqrsflow.accounts.user.v1.PendingToken
 	2,  // 14: cqrsflow.accounts.user.v1.UserState.password:type_name -> cqrsflow.accounts.user.v1.Guard
 	5,  // 15: cqrsflow.accounts.user.v1.UserState.totp:type_name -> cqrsflow.accounts.user.v1.Totp
 	2,  // 16: cqrsflow.accounts.user.v1.UserState.second_factor:type_name -> cqrsflow.accounts.user.v1.Guard
