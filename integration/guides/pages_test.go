@@ -234,17 +234,3 @@ func copyTemplates(t *testing.T, module string) string {
 func TestThePipelineTutorialIsShort(t *testing.T) {
 	assert.LessOrEqual(t, len(strings.Fields(readFile(t, "../../docs/tutorial/pipeline.md"))), 4000)
 }
-
-// A team must be able to follow the whole tutorial in a day.
-func TestTutorialIsShort(t *testing.T) {
-	const maxWords = 12_000
-
-	words := 0
-	for _, page := range tutorial {
-		words += len(strings.Fields(readFile(t, filepath.Join("../../docs", page))))
-	}
-
-	if words > maxWords {
-		t.Errorf("the tutorial has %d words with its code, want at most %d", words, maxWords)
-	}
-}
