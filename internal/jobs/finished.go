@@ -15,7 +15,7 @@ const FinishedRetention = 7 * 24 * time.Hour
 // FinishedCaveat accompanies every list of finished jobs that people read.
 const FinishedCaveat = "A missing row proves nothing: a call can take effect without finishing its job. " +
 	"Only subscribers record finished jobs. The last million rows are kept for seven days, and backups do not " +
-	"include them. A dropped job has no row here, and stays in the list of jobs."
+	"include them. A drop adds no row, and its job stays in the list of jobs."
 
 // Finished records that a subscriber has finished a job. It has none of the event's data. A job that is repeated, for
 // example by a redo, has one for each time.
@@ -39,7 +39,7 @@ func (f Finished) Result() string {
 	return "succeeded"
 }
 
-// FinishedRequest asks for a page of the finished jobs that match all of its filters. An empty filter matches every job.
+// FinishedRequest asks for a page of the finished jobs that match all of its filters. Empty filters match any job.
 type FinishedRequest struct {
 	ID       ID
 	Consumer string

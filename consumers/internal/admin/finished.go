@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-// FinishedJobs returns a page of the jobs that subscribers have finished, including forgotten subscribers. It needs only
-// PostgreSQL. The error wraps event.ErrInvalid or event.ErrNotFound if the request is wrong.
+// FinishedJobs returns a page of the jobs that subscribers have finished, including forgotten subscribers. It needs
+// only PostgreSQL. The error wraps event.ErrInvalid or event.ErrNotFound if the request is wrong.
 func (a *Admin) FinishedJobs(ctx context.Context, request jobs.FinishedRequest) (jobs.FinishedPage, error) {
 	if a.Queue == nil {
 		return jobs.FinishedPage{}, fmt.Errorf("%w: this process cannot list finished jobs; use a process with the "+

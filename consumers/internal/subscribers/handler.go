@@ -52,8 +52,8 @@ type Subscriber struct {
 var errErased = consumers.DeadLetter(personal.ErrErased)
 
 // errSkipped is the result for an event that needs no call, or whose handlers have all returned consumers.ErrSkip. The
-// event is done, but unlike a success, that does not show that its key works. It wraps that error for the dispatcher,
-// which receives the result of a call that has outlasted its timeout.
+// event is done, but unlike a success, that does not show that its key works. It wraps consumers.ErrSkip for the
+// dispatcher, which receives the result of a call that has outlasted its timeout.
 var errSkipped = fmt.Errorf("no handler has handled the event: %w", consumers.ErrSkip)
 
 // call calls the handlers for a decoded event. usercode.ResultOf gives the meaning of the error, unless it is
