@@ -272,7 +272,8 @@ func testFinishedJobs(t *testing.T, s *system) {
 	assert.Regexp(t, `(?s)state +finished.*succeeded after 2 attempts; last error`, s.must(t, "jobs", "show", id))
 
 	var page jobs.FinishedPage
-	require.NoError(t, json.Unmarshal([]byte(s.must(t, "jobs", "finished", "--json", "--stream", "booking/paid")), &page))
+	printed := s.must(t, "jobs", "finished", "--json", "--stream", "booking/paid")
+	require.NoError(t, json.Unmarshal([]byte(printed), &page))
 	require.Len(t, page.Items, 2, "only the two subscribers record their jobs")
 	assert.WithinRange(t, page.Items[0].Time, began, time.Now())
 

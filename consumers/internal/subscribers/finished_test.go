@@ -224,7 +224,8 @@ func TestSelectFinishedJobs(t *testing.T) {
 		assert.Equal(t, c.want, listed.String(), name)
 	}
 
-	for _, cursor := range []string{"?", "YQ", base64.RawURLEncoding.EncodeToString([]byte("2027-01-01T00:00:00Z \x00"))} {
+	withNUL := base64.RawURLEncoding.EncodeToString([]byte("2027-01-01T00:00:00Z \x00"))
+	for _, cursor := range []string{"?", "YQ", withNUL} {
 		_, err := f.queue.Finished(t.Context(), request{Visible: all, Cursor: cursor})
 		assert.ErrorIs(t, err, event.ErrInvalid, cursor)
 	}

@@ -50,7 +50,9 @@ func (c *call) jobsPage() error {
 // jobFilter returns the filters in the request's address. Each ticked job is a value of "id".
 func (c *call) jobFilter() url.Values {
 	filter := c.filterOf("id", "consumer", "state", "tenant", "stream", "older", "newer")
-	if text := c.r.URL.Query().Get("error"); text != "" { // The error of a group must match exactly, also in its spaces.
+
+	// The error of a group must match exactly, also in its spaces.
+	if text := c.r.URL.Query().Get("error"); text != "" {
 		filter.Set("error", text)
 	}
 
