@@ -95,7 +95,7 @@ func TestUsage(t *testing.T) {
 		err     string
 	}{
 		"help":            {args: []string{"--help"}, out: "Usage: cqrsflow <command>"},
-		"help of one":     {args: []string{"topology", "apply", "--help"}, out: "--kafka-brokers=BROKERS"},
+		"help of one":     {args: []string{"topology", "apply", "--help-all"}, out: "--kafka-brokers=BROKERS"},
 		"version":         {args: []string{"version"}, out: "cqrsflow "},
 		"version, a flag": {args: []string{"--version"}, out: runtime.Version()},
 		"nothing":         {args: nil, code: 2, err: "See cqrsflow --help"},

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,4 +61,30 @@ func TestHelpCommand(t *testing.T) {
 		assert.Zero(t, code)
 		assert.Contains(t, got, "Usage: cqrsflow consumer pause")
 	})
+}
+
+func TestHelpFitsOnTwoScreens(t *testing.T) {
+	parser, err := commandLine.Parser(&subcommand.Env{Program: shop()})
+	require.NoError(t, err)
+
+	for _, command := range parser.Model.Leaves(true) {
+		words := strings.Fields(command.FullPath())[1:]
+		t.Run(strings.Join(words, " "), func(t *testing.T) {
+			code, help, _ := runCLI(t, "", nil, append(words, "--help")...)
+			require.Zero(t, code)
+			assert.LessOrEqual(t, strings.Count(help, "\n"), 100, "the lines of the help")
+
+			code, complete, _ := runCLI(t, "", nil, append(words, "--help-all")...)
+			require.Zero(t, code)
+			assert.NotContains(t, complete, "--help-all")
+			if help != complete {
+				assert.Contains(t, help, command.FullPath()+" --help-all")
+			}
+
+			for _, flag := range slices.Concat(command.AllFlags(true)...) {
+				assert.Contains(t, help, flag.Name)
+				assert.Contains(t, complete, flag.Name)
+			}
+		})
+	}
 }

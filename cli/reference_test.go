@@ -89,7 +89,8 @@ const commandLineIntroduction = `# Command line
 
 This page lists every command with its arguments and flags. An application that calls 'cli.Main' has the commands of
 the core and those of its features. The page calls the program 'cqrsflow'; in your module, write 'go run .' instead.
-'cqrsflow help COMMAND' or 'cqrsflow COMMAND --help' prints the same information.
+'cqrsflow help COMMAND' or 'cqrsflow COMMAND --help' prints the same information. If a command has many settings, it
+lists only their flags, and '--help-all' describes them.
 
 Most commands also take settings, such as the addresses of the servers. Each command links to its sections of the
 [configuration](configuration.md), which has their flags and environment variables. '--config FILE' reads the settings
