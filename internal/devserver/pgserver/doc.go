@@ -18,7 +18,8 @@
 // There is no TCP port, so any number of servers can run side by side, and none is reachable from other machines. The
 // Unix socket is in a new directory with mode 0700. It is in the system's directory for temporary files, because the
 // path of a socket is limited to about 100 bytes. There is no password: everyone with access to the directory (this
-// user and root) is trusted. The URL changes with every start.
+// user and root) is trusted. The directory's name follows from the path of the data directory, so the URL survives a
+// restart. If that name is taken, Start uses a random name, and logs a warning.
 //
 // # Durability
 //

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -109,6 +110,15 @@ func (cl *cluster) run(bin *binaries, socket string, isDisposable bool) (*proces
 func (p *process) startAndWait(cmd *exec.Cmd, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+	if isMainThread() {
+		// The file watcher air interrupts the children of the main thread together with this process. The server would
+		// then stop before its clients. While this goroutine holds the main thread, the next one gets another thread.
+		var other sync.WaitGroup
+		other.Go(func() { p.startAndWait(cmd, started) })
+		other.Wait()
+		return
+	}
+
 	if err := cmd.Start(); err != nil {
 		started <- err
 		return

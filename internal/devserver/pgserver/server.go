@@ -97,7 +97,7 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 		}
 	}
 
-	socket, err := cl.makeSocketDir()
+	socket, err := cl.makeSocketDir(logger)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 }
 
 // URL returns a connection URL for pgx. It leads to the database "cqrsflow" through a Unix socket that only this user
-// and root can access, and changes with every start.
+// and root can access. It is the same at every start with the same data directory, unless Start has logged a warning.
 func (s *Server) URL() string { return s.url }
 
 // Done is closed when the server process has ended, whether by Close or on its own.

@@ -5,6 +5,7 @@ package pgserver
 import (
 	"context"
 	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,6 +45,39 @@ func TestRestartKeepsData(t *testing.T) {
 	s = serve(t, dir)
 	require.Equal(t, "1", query[string](t, s.URL(), "SELECT id FROM orders"))
 	require.NoError(t, s.Close())
+}
+
+func TestURLIsStable(t *testing.T) {
+	needServer(t)
+	dir := dataDir(t)
+	first := serve(t, dir)
+	socket := socketDir(t, dir)
+	info, err := os.Stat(socket)
+	require.NoError(t, err)
+	require.NoError(t, first.Close())
+
+	t.Run("after a restart", func(t *testing.T) {
+		require.Equal(t, first.URL(), serve(t, dir).URL())
+	})
+
+	t.Run("if an abandoned directory has the name", func(t *testing.T) {
+		owner := info.Sys().(*syscall.Stat_t)
+		require.NoError(t, os.Mkdir(socket, 0o700))
+		require.NoError(t, os.Chown(socket, int(owner.Uid), -1))
+		require.Equal(t, first.URL(), serve(t, dir).URL())
+	})
+
+	t.Run("unless the name is taken", func(t *testing.T) {
+		require.NoError(t, os.Symlink(t.TempDir(), socket))
+		defer os.Remove(socket)
+
+		var log strings.Builder
+		s, err := Start(testContext(t), Config{DataDir: dir, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		require.NoError(t, err)
+		require.NoError(t, s.Close())
+		require.NotEqual(t, first.URL(), s.URL())
+		require.Contains(t, log.String(), "is taken, so PostgreSQL has another URL")
+	})
 }
 
 // The server listens on no TCP port, and other users cannot enter the directory of its socket.
@@ -262,7 +296,7 @@ func TestOrphanIsEnded(t *testing.T) {
 	busy := connect(t, c.url)
 	go busy.Exec(context.Background(), "SELECT pg_sleep(600)") //nolint:errcheck // it ends with the server
 	pid := postmaster(t, dir)
-	socket := socketDir(t, dir)
+	leftover := markSocketDir(t, dir)
 	c.kill()
 	require.True(t, running(pid), "the server survived its parent")
 
@@ -270,7 +304,7 @@ func TestOrphanIsEnded(t *testing.T) {
 	require.NotEqual(t, pid, postmaster(t, dir))
 	require.False(t, running(pid))
 	require.Equal(t, 1, query[int](t, s.URL(), "SELECT id FROM orphans"))
-	_, err := os.Stat(socket)
+	_, err := os.Stat(leftover)
 	require.ErrorIs(t, err, os.ErrNotExist, "the orphan's socket directory is removed")
 }
 
@@ -307,9 +341,9 @@ func TestDeathSignal(t *testing.T) {
 	c.kill()
 	poll.Within(t, 20*time.Second, "the server has ended", func() bool { return !running(pid) })
 
-	socket := socketDir(t, dir)
+	leftover := markSocketDir(t, dir)
 	serve(t, dir)
-	_, err := os.Stat(socket)
+	_, err := os.Stat(leftover)
 	require.ErrorIs(t, err, os.ErrNotExist, "its socket directory is removed at the next start")
 }
 
@@ -347,3 +381,12 @@ func TestURLWithStandardTools(t *testing.T) {
 }
 
 var _ io.Closer = (*Server)(nil)
+
+// markSocketDir creates a file in the directory of the server's socket, and returns its path. The next server's
+// directory has the same name, so only the file shows whether the directory was removed.
+func markSocketDir(t *testing.T, dir string) string {
+	t.Helper()
+	path := filepath.Join(socketDir(t, dir), "leftover")
+	require.NoError(t, os.WriteFile(path, nil, 0o600))
+	return path
+}

@@ -3,12 +3,18 @@
 package pgserver
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
@@ -33,7 +39,7 @@ func socketURL(dir, database string) string {
 // makeSocketDir creates a directory for the socket that only the server's user can access. Its path must be short (a
 // socket's path has at most 103 bytes on macOS and 107 on Linux) and accessible for the server's user, which may not be
 // true for the data directory. It records the path for removeSocketDir.
-func (cl *cluster) makeSocketDir() (string, error) {
+func (cl *cluster) makeSocketDir(logger *slog.Logger) (string, error) {
 	var errs []error
 	for _, parent := range []string{os.TempDir(), "/tmp", "/var/tmp", "/dev/shm"} {
 		if len(parent)+len(longestSocketSuffix) > maxSocketPath {
@@ -46,7 +52,7 @@ func (cl *cluster) makeSocketDir() (string, error) {
 			continue
 		}
 
-		dir, err := os.MkdirTemp(parent, socketPrefix)
+		dir, err := cl.makeSocketDirIn(parent, logger)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -61,6 +67,46 @@ func (cl *cluster) makeSocketDir() (string, error) {
 	}
 
 	return "", fmt.Errorf("no place for the server's socket: %w", errors.Join(errs...))
+}
+
+// makeSocketDirIn creates the socket's directory in parent. The name follows from the data directory, so that the URL
+// stays the same. Other users can predict that name, so an existing directory is never used.
+func (cl *cluster) makeSocketDirIn(parent string, logger *slog.Logger) (string, error) {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%d %s", os.Geteuid(), cl.dir))
+	dir := filepath.Join(parent, fmt.Sprintf("%s%x", socketPrefix, digest[:5]))
+	if cl.isAbandoned(dir) {
+		_ = os.RemoveAll(dir) // If that fails, the name is taken.
+	}
+
+	err := os.Mkdir(dir, 0o700)
+	if !errors.Is(err, fs.ErrExist) {
+		return dir, err
+	}
+
+	logger.Warn("the usual directory of PostgreSQL's socket is taken, so PostgreSQL has another URL until it stops",
+		"directory", dir)
+	return os.MkdirTemp(parent, socketPrefix)
+}
+
+// isAbandoned reports whether dir is a directory of the server's user in which no server listens. It is left over if a
+// process was killed, and its data directory was then deleted.
+func (cl *cluster) isAbandoned(dir string) bool {
+	owner := uint32(os.Geteuid())
+	if cl.account != nil {
+		owner = cl.account.uid
+	}
+
+	info, err := os.Lstat(dir)
+	if err != nil || !info.IsDir() || info.Sys().(*syscall.Stat_t).Uid != owner {
+		return false
+	}
+
+	conn, err := net.DialTimeout("unix", filepath.Join(dir, ".s.PGSQL."+socketPort), time.Second)
+	if err == nil {
+		_ = conn.Close()
+	}
+
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // removeSocketDir removes the socket directory of the most recently started server, if that directory still exists.

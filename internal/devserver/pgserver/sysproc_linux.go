@@ -7,3 +7,6 @@ import "syscall"
 var deathSignal = syscall.SIGINT
 
 func setDeathSignal(attr *syscall.SysProcAttr) { attr.Pdeathsig = deathSignal }
+
+// isMainThread reports whether the calling goroutine runs on the first thread of the process.
+func isMainThread() bool { return syscall.Gettid() == syscall.Getpid() }

@@ -9,3 +9,6 @@ var deathSignal syscall.Signal
 
 // setDeathSignal does nothing on this operating system.
 func setDeathSignal(*syscall.SysProcAttr) {}
+
+// isMainThread is always false here, because only Linux lists child processes by thread.
+func isMainThread() bool { return false }
