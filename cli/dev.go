@@ -29,8 +29,8 @@ type devCmd struct {
 	ResetAggregate []string `placeholder:"NAME" help:"Delete the events of an aggregate type or a boundary first. The other aggregates and the users stay. Can be repeated."`
 	Import         string   `type:"path" placeholder:"FILE" help:"Import a file once all roles are ready, using the program's first import. See the import command."`
 	Restore        string   `type:"path" placeholder:"DIR" help:"Start from a backup. See the restore command. The data directory must contain no events, or only the events of this restore."`
-	restoreFlags
-	Settings subcommand.Settings `embed:""`
+	restoreFlags   `group:"Options of --restore"`
+	Settings       subcommand.Settings `embed:""`
 }
 
 func newDevCmd(prog *program.Program) devCmd {
@@ -60,13 +60,19 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 		}
 	}
 
+	session.hasOwnPostgres = !settings.Has("postgres.url")
 	settings.Roles.Roles = env.Program.Schema.RoleNames()
 	settings.Kafka = config.Kafka{} // Ignore environment variables that are meant for an external Kafka cluster.
 	options := app.Options{
 		Standalone: true,
-		Embedding:  &process.Embedding{Reset: c.Reset, ResetAggregates: c.ResetAggregate, TrustsLoopback: true},
-		Started:    session.onStarted,
-		Logger:     displayLogger(settings, session.display, env),
+		Embedding: &process.Embedding{
+			Reset:            c.Reset,
+			ResetAggregates:  c.ResetAggregate,
+			TrustsLoopback:   true,
+			ExplainsFailures: true,
+		},
+		Started: session.onStarted,
+		Logger:  displayLogger(settings, session.display, env),
 	}
 
 	restoreOptions, err := c.options(c.Restore)
@@ -129,6 +135,8 @@ type devSession struct {
 	*subcommand.Env
 	startTime time.Time
 	display   *progress.Display
+	// hasOwnPostgres is true if PostgreSQL is embedded.
+	hasOwnPostgres bool
 	// commands are the commands to import.
 	commands []catalog.Imported
 }

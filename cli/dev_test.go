@@ -265,7 +265,7 @@ func TestDev(t *testing.T) {
 	d.await("Ctrl-C stops")
 	for _, want := range []string{
 		"cqrsflow dev is ready", d.file().Server + "/docs", d.file().Server + "/console",
-		d.file().Kafka, "/v1/orders/o-1/place", "unsigned commands act as service:dev",
+		d.file().Kafka, d.file().Postgres, "/v1/orders/o-1/place", "unsigned commands act as service:dev",
 	} {
 		if !strings.Contains(d.stdout.String(), want) {
 			t.Errorf("the first screen lacks %q:\n%s", want, d.stdout)

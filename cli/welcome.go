@@ -31,6 +31,11 @@ func (d *devSession) printWelcome(system *app.System, notes []string) {
 		console = "needs a login: add accounts.Part() or oidc.Part() to the program"
 	}
 
+	postgres := devFile.Postgres
+	if !d.hasOwnPostgres { // That URL may contain a password.
+		postgres = "your own server (" + system.Settings.Name("postgres.url") + ")"
+	}
+
 	exampleLog := d.Program.Logs[len(d.Program.Logs)-1].Name
 	fmt.Fprintf(d.Stdout, `%s dev is ready (%.1f s)
 
@@ -39,11 +44,12 @@ func (d *devSession) printWelcome(system *app.System, notes []string) {
   Operations  %s   /readyz /metrics
   Kafka       %s          topics %s.%s.events, …
               %s
+  PostgreSQL  %s
   Data        %s
 
 %s%sCtrl-C stops; the data stays for the next start (--reset deletes it).
 `, d.Name(), time.Since(d.startTime).Seconds(), console, devFile.Server, devFile.Ops, devFile.Kafka, devFile.Prefix,
-		exampleLog, describeTrust(system.Settings.Principals.TrustedTopics), dir,
+		exampleLog, describeTrust(system.Settings.Principals.TrustedTopics), postgres, dir,
 		d.exampleCommands(devFile.Server, dir), d.Rename(strings.Join(notes, "")))
 }
 

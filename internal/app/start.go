@@ -203,9 +203,11 @@ func startProcessor(ctx context.Context, env *process.Env, role producerserver.C
 
 // newSenders returns the senders that prepare and sign commands for a publisher.
 func (a *App) newSenders(env *process.Env, publisher producerserver.PublisherFunc) producerserver.Senders {
+	commandPreparer := preparer.New(a.program.Prepares, a.newContext, env.Log)
+	commandPreparer.ExplainsFailures = env.ExplainsFailures()
 	return producerserver.Senders{
 		Publisher: publisher,
-		Preparer:  preparer.New(a.program.Prepares, a.newContext, env.Log),
+		Preparer:  commandPreparer,
 		Signer:    env.Signer,
 	}
 }

@@ -55,7 +55,13 @@ type Embedding struct {
 	// TrustsLoopback is true if unsigned records get all rights, unless other machines can reach the embedded Kafka or
 	// principal.trusted_topics is set. Only `cqrsflow dev` sets it.
 	TrustsLoopback bool
+	// ExplainsFailures is true if the sender of a command learns why the application's code has failed. Only
+	// `cqrsflow dev` sets it, because the cause reveals internal details.
+	ExplainsFailures bool
 }
+
+// ExplainsFailures reports whether Embedding.ExplainsFailures is set.
+func (h *Host) ExplainsFailures() bool { return h.Embedding != nil && h.Embedding.ExplainsFailures }
 
 // Has reports whether the process has at least one of the roles.
 func (h *Host) Has(roles ...string) bool { return deployment.HasRole(h.Settings, roles...) }

@@ -49,6 +49,10 @@ func (f Func) Name() string { return string(f.Command.Descriptor().FullName()) }
 
 // Preparer prepares commands. It is safe for concurrent use.
 type Preparer struct {
+	// ExplainsFailures adds the cause to the rejection for a function that has failed. It is for development, because
+	// the cause reveals internal details to the sender. Set it before the first call.
+	ExplainsFailures bool
+
 	// functions contains the functions by the name of their command.
 	functions map[string]*function
 	withApp   func(context.Context) context.Context
@@ -224,7 +228,17 @@ func (p *Preparer) report(ctx context.Context, command *wire.Command, err error)
 	}
 
 	log.Error("preparing a command failed", "error", err, usercode.Stack(err))
-	return event.Reject(wire.CodeInternal, "the command could not be prepared; the server's log has the reason")
+	message := "the command could not be prepared; the server's log has the reason"
+	if p.ExplainsFailures {
+		cause := err.Error()
+		if p.functions[command.Type].Personal {
+			cause = usercode.WithheldCause
+		}
+
+		message = usercode.Explain(message, cause, err)
+	}
+
+	return &event.Rejection{Code: wire.CodeInternal, Message: message}
 }
 
 type runningKey struct{}

@@ -16,6 +16,8 @@ import (
 type panicError struct {
 	value any
 	stack []byte
+	// location is the file and the line of the panic, if they are known.
+	location string
 }
 
 func (e *panicError) Error() string { return "the function panicked: " + RedactPanic(e.value) }
@@ -29,7 +31,7 @@ func Catch(f func() error) (err error) {
 		case *panicError:
 			err = value
 		default:
-			err = &panicError{value: value, stack: debug.Stack()}
+			err = &panicError{value: value, stack: debug.Stack(), location: panicLocation()}
 		}
 	}()
 	return f()

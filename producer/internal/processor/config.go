@@ -124,6 +124,9 @@ type Config struct {
 	Format *record.Format
 	// Isolated, if set, suspends the workers while this process is cut off from a server. They leave the group then.
 	Isolated *lifecycle.Switch
+	// ExplainsFailures adds the cause to the outcome of a command for which the application's code has failed. It is
+	// for development, because the cause reveals internal details to the sender.
+	ExplainsFailures bool
 	// Tracer creates a span for every command whose trace is sampled. Optional.
 	Tracer trace.Tracer
 	// Logger defaults to slog.Default().

@@ -100,6 +100,7 @@ const bodySize = 256
 func (h *commandHandler) decide(part *partition, att *attempt) error {
 	err := usercode.Catch(func() error { return h.decideUnprotected(part, att) })
 	if h.reportIfPanic(part, att.cmd, att.trial, err) {
+		h.noteFailure(att, err)
 		return event.Reject(wire.CodeInternal, "the command could not be decided")
 	}
 
@@ -284,6 +285,7 @@ func (h *commandHandler) reportBug(part *partition, att *attempt, err error, mes
 		h.reportFailure(part, att.cmd, att.trial, err)
 	}
 
+	h.noteFailure(att, err)
 	return &event.Rejection{Code: wire.CodeInternal, Message: message}
 }
 

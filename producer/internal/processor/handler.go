@@ -32,6 +32,8 @@ type commandHandler struct {
 	// reportFailure reports a decision that failed because of a bug in the aggregate, not because of the caller.
 	// variant is as for reportPanic.
 	reportFailure func(p *partition, c *wire.Command, variant string, err error)
+	// explainsFailures is Config.ExplainsFailures.
+	explainsFailures bool
 	// auth verifies principals and their permissions.
 	auth authChecker
 	// cipher encrypts the personal fields of events. It is nil in a program without personal data.
@@ -77,6 +79,8 @@ type scratch struct {
 	sender sender
 	// denial is why the command was denied, if it was.
 	denial Denial
+	// failure is why the application's code has failed for the command, if it has.
+	failure failure
 	// singleTypeLists caches the type lists of commands that append one event, by event type.
 	singleTypeLists map[string][]string
 }
@@ -132,12 +136,14 @@ func (h *commandHandler) handle(part *partition, rec *kgo.Record, now time.Time)
 	outcome.Principal = cmd.Principal
 	outcome.Origin = cmd.Origin
 	h.warnOfSkew(rec, now)
+	h.scratch.failure = failure{}
 	outcome.RecordedTime = part.recordedTime(now, rec.Timestamp, cmd.After)
 	outcome.Received = delayedSince(h.clock, rec, outcome.RecordedTime)
 	if err := h.process(part, rec, cmd, contentType, parseErr, now, outcome); err != nil {
 		return *outcome, err
 	}
 
+	h.explainFailure(part, outcome)
 	h.adviseOnInvalid(part, rec, contentType, parseErr == nil, outcome)
 	h.describeSender(cmd, outcome)
 	h.rememberSignature(part, cmd, outcome)

@@ -398,7 +398,10 @@ func (h *commandHandler) callAuthorizer(
 		})
 		return nil
 	})
-	h.reportIfPanic(part, cmd, "", err)
+	if h.reportIfPanic(part, cmd, "", err) {
+		h.scratch.failure = failure{err: err}
+	}
+
 	return decision
 }
 

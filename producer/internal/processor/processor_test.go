@@ -118,6 +118,9 @@ func TestBadCommandsGetAnOutcome(t *testing.T) {
 			if c.field != "" && (len(o.Fields) != 1 || o.Fields[0].Field != c.field) {
 				t.Fatalf("fields %+v", o.Fields)
 			}
+			if c.code == wire.CodeInternal && o.Message != "the command could not be decided" {
+				t.Fatalf("got the message %q, want no cause without Config.ExplainsFailures", o.Message)
+			}
 		})
 	}
 

@@ -44,6 +44,7 @@ func (h *commandHandler) answerUnreadable(
 		return
 	}
 
+	h.scratch.failure = failure{err: loadErr}
 	rejection := rejectUnreadable("the stream", loadErr)
 	outcome.Kind = event.Rejected
 	if rejection.Code == wire.CodeStreamTooNew {

@@ -115,6 +115,7 @@ func newWorker(p *Processor, index int) *worker {
 	w.handler.clock = p.cfg.Clock
 	w.handler.log = w.log
 	w.handler.reject = p.cfg.Reject
+	w.handler.explainsFailures = p.cfg.ExplainsFailures
 	w.handler.cipher = p.cfg.Cipher
 	w.handler.lostErasures = p.cfg.LostErasures
 	w.handler.auth = authChecker{
