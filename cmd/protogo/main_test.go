@@ -2,7 +2,10 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -63,5 +66,34 @@ func TestMistakeIsNamedAndNothingWritten(t *testing.T) {
 
 	if written, _ := filepath.Glob(filepath.Join(dir, "*.go")); len(written) > 0 {
 		t.Errorf("it wrote %v", written)
+	}
+}
+
+// goList returns the words that `go list` prints in the root of the repository.
+func goList(t *testing.T, args ...string) []string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...)
+	cmd.Dir = "../.."
+	output, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go list %v: %v", args, err)
+	}
+
+	return strings.Fields(string(output))
+}
+
+func TestRequirementsCoverAllPublicPackages(t *testing.T) {
+	// Only tests import packages such as cqrsflowtest, and `go generate` does not load tests.
+	notImported := regexp.MustCompile(`/(internal|cmd|docs|examples|integration|tools|\w+test)(/|$)`)
+	public := slices.DeleteFunc(goList(t, "./..."), notImported.MatchString)
+
+	listModules := []string{"-deps", "-tags=requirements", "-f={{with .Module}}{{.Path}}{{end}}"}
+	kept := goList(t, slices.Concat(listModules, []string{"./cmd/protogo"})...)
+	needed := goList(t, slices.Concat(listModules, public)...)
+	slices.Sort(needed)
+	for _, module := range slices.Compact(needed) {
+		if !slices.Contains(kept, module) {
+			t.Errorf("requirements.go must import the package of cqrsflow that needs %s", module)
+		}
 	}
 }
