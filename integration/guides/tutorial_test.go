@@ -45,7 +45,7 @@ var (
 	// exported matches the definitions that a reader enters in the terminal of dev.
 	exported = regexp.MustCompile(`(?m)^export .*\n`)
 	// startOfDev matches the command that starts dev, and its flags.
-	startOfDev = regexp.MustCompile(`(?m)^go run \. dev(.*)\n`)
+	startOfDev = regexp.MustCompile(`(?m)^(?:go run \. dev(.*)|go tool air)\n`)
 )
 
 // reader is somebody who follows the tutorial, with one terminal for dev and one for all other commands.
@@ -57,6 +57,10 @@ type reader struct {
 	definitions string    // the shell functions and variables that have been defined
 	output      string    // the output of the latest commands
 	dev         *exec.Cmd // nil unless dev is running
+	// isWatching is true if the reader has started dev with air. The test then does air's work before the next command,
+	// because it could not tell which of air's restarts has seen the last edit.
+	isWatching bool
+	isEdited   bool // whether a file of the application has changed since the start of dev
 }
 
 func (r *reader) follow(t *testing.T, b block) {
@@ -65,6 +69,7 @@ func (r *reader) follow(t *testing.T, b block) {
 	switch {
 	case b.action != "":
 		edit(t, r.dir, b)
+		r.isEdited = r.isEdited || !strings.HasSuffix(b.path, "_test.go")
 	case b.language == "sh":
 		r.enter(t, b.text)
 	case b.language == "json" || b.language == "text":
@@ -105,8 +110,13 @@ func (r *reader) enter(t *testing.T, commands string) {
 		r.run(t, r.dir, rest)
 	case start != nil:
 		r.run(t, r.dir, strings.TrimSuffix(commands, start[0]))
+		r.isWatching = start[0] == "go tool air\n"
 		r.restartDev(t, start[1])
 	default:
+		if r.isWatching && r.isEdited {
+			r.restartDev(t, "")
+		}
+
 		r.run(t, r.dir, commands)
 	}
 }
@@ -129,7 +139,12 @@ func (r *reader) run(t *testing.T, dir, commands string) {
 func (r *reader) restartDev(t *testing.T, flags string) {
 	t.Helper()
 
+	if r.isWatching {
+		r.run(t, r.dir, "go tool protogo\n")
+	}
+
 	r.run(t, r.dir, "go build -o ../dev .\n")
+	r.isEdited = false
 	r.stopDev(t)
 	r.startDev(t, flags)
 }

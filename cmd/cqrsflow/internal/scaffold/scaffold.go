@@ -110,7 +110,7 @@ func (c *initCmd) Run(env *subcommand.Env) error {
 	}
 
 	fmt.Fprintf(env.Stdout,
-		"The module %s is in %s. See its README.md for the next steps.\n\n  cd %s\n  go test ./...\n  go run . dev\n",
+		"The module %s is in %s. See its README.md for the next steps.\n\n  cd %s\n  go test ./...\n  go tool air\n",
 		proj.Module, proj.Dir, proj.Dir)
 	return nil
 }
