@@ -161,7 +161,15 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 	call(t, attacker, `POST /v1/students/z/register {"name": "z", "email": "y@example.org"}`).is(t, 200)
 	// it has no event
 	after = call(t, victim, `POST /v1/students/y/change-email {"email": "y@example.org"}`).is(t, 200).after()
-	if diff := cmp.Diff(own, see(victim, after)); diff != "" {
+	now := see(victim, after)
+
+	// That command of the victim is the only one that may have been added to the totals, which the console repeats.
+	const summary, overview = "/v1/events/summary", "/console/"
+	own[summary] = strings.Replace(own[summary], `"accepted":{"value":2,`, `"accepted":{"value":3,`, 1)
+	acceptedTotals := regexp.MustCompile(`Accepted commands</dt><dd>\d+|<td class="num">\d+</td>\n`)
+	own[overview] = acceptedTotals.ReplaceAllString(own[overview], "")
+	now[overview] = acceptedTotals.ReplaceAllString(now[overview], "")
+	if diff := cmp.Diff(own, now); diff != "" {
 		t.Errorf("the attacker changes something (-before +after):\n%s", diff)
 	}
 }
