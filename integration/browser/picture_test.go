@@ -22,7 +22,7 @@ func TestPicturesOfTheDocs(t *testing.T) {
 	b := open(t, s)
 	b.login()
 	b.look(1280, "light")
-	b.do(chromedp.EmulateViewport(1280, 860), chromedp.Navigate(b.url+"/console/"))
+	b.do(chromedp.EmulateViewport(1280, 756), chromedp.Navigate(b.url+"/console/"))
 
 	// The rates cover ten seconds. The page updates itself meanwhile.
 	end := time.Now().Add(15 * time.Second)
