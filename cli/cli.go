@@ -37,10 +37,10 @@ type cli struct {
 
 	Migrate migrateCmd `cmd:"" group:"Run" help:"Prepare an upgrade or a rollback to this program: create its topics and build its read models, while the previous release keeps running. Takes the settings of serve."`
 
-	Publish  subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is not accepted."`
+	Publish  subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is refused."`
 	Import   importCmd          `cmd:"" group:"Streams" help:"Import commands from a file."`
 	Stream   streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
-	Refusals refusalsCmd        `cmd:"" group:"Streams" help:"List the commands that were not accepted, by sender, code and time."`
+	Refusals refusalsCmd        `cmd:"" group:"Streams" help:"List the commands that were refused, by sender, code and time."`
 
 	Consumer   consumerCmd   `cmd:"" group:"Consumers" help:"List, pause, resume, move and forget consumers of all kinds."`
 	Projection projectionCmd `cmd:"" group:"Consumers" help:"List, rebuild and roll back projections."`

@@ -72,7 +72,10 @@ func TestServeIdentitySaysWhatItLacks(t *testing.T) {
 		"no such templates":            {[]string{"IDENTITY_MAIL_TEMPLATES", file}, "identity.mail_templates"},
 		"a language without templates": {[]string{"IDENTITY_MAIL_LANGUAGE", "de"}, "register.de.txt"},
 		"no CA certificate":            {[]string{"IDENTITY_SMTP_CA_FILE", file}, "identity.smtp.ca_file"},
-		"not a URL":                    {[]string{"IDENTITY_PUBLIC_URL", "shop.example"}, "CQRSFLOW_IDENTITY_PUBLIC_URL"},
+		"not a URL": {
+			[]string{"IDENTITY_PUBLIC_URL", "shop.example"},
+			"CQRSFLOW_IDENTITY_PUBLIC_URL",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, _, errs := runCLI(t, "", given(c.change...), "serve", "--policy-mode", "off", "--roles", "identity",

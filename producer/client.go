@@ -64,7 +64,7 @@ type Result[S any] struct {
 	//   - The command is a retry, and an operator has named it in the setting processor.reject.
 	//   - The sender may not read the state.
 	//   - The state is too large for the outcome.
-	//   - A subscriber's command was not accepted (see [Client.Do]).
+	//   - A subscriber's command was refused (see [Client.Do]).
 	State S
 }
 
@@ -123,7 +123,7 @@ func WithAllStates() CommandOption {
 // Do sends a command or a transaction to a stream, and waits for the outcome until ctx ends. If ctx has a tenant (see
 // [principal.Tenant]), the command is sent in that tenant.
 //
-// If the command is not accepted, the error wraps an [*event.Rejection], and the Result contains the state on which the
+// If the command is refused, the error wraps an [*event.Rejection], and the Result contains the state on which the
 // command was decided. The rejection's code comes from the handler, such as "ticket_not_open", or from the processor,
 // such as [CodeVersionConflict].
 //
@@ -167,7 +167,7 @@ func (c *Client[S]) Do(
 // types, such as "loan.v1.Granted". The event can be in any stream. It also returns the outcome that contains the
 // event. To decode that outcome, use [Client.State] and [Client.Events] of a client for the event's aggregate type.
 //
-// The command can cause reactors to send follow-up commands. If a follow-up command is not accepted, Await returns its
+// The command can cause reactors to send follow-up commands. If a follow-up command is refused, Await returns its
 // outcome, and the error wraps its [*event.Rejection]. If ctx ends after the first command was accepted, the error
 // wraps [event.ErrOutcomeUnknown]. Repeat the command with the same ID to continue waiting.
 //
@@ -439,7 +439,7 @@ func (c *Client[S]) newCommand(ctx context.Context, stream event.StreamID, body 
 	return cmd
 }
 
-// rejectionOf converts an unsuccessful outcome to an error.
+// rejectionOf converts a refusal to an error.
 func rejectionOf(o wire.Outcome) *event.Rejection {
 	return &event.Rejection{Code: o.Code, Message: o.Explanation(), Fields: o.Fields}
 }

@@ -11,7 +11,7 @@
 // [Client.Do] has three kinds of results:
 //
 //   - The error is nil: the command was accepted.
-//   - The error is an [*event.Rejection]: the command was not accepted. Its code comes from the aggregate's handler, or
+//   - The error is an [*event.Rejection]: the command was refused. Its code comes from the aggregate's handler, or
 //     is one of this package's constants, such as [CodeVersionConflict].
 //   - Any other error means that no decision was received. After [event.ErrUnavailable], this attempt has had no
 //     effect. After [event.ErrOutcomeUnknown], it may have had one.

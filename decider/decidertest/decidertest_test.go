@@ -154,7 +154,7 @@ func TestScenarioThatDoesNotHold(t *testing.T) {
 		},
 		"rejected, not then": {
 			func(t TB) { Given(t, validToy()).When(num(-1)).Then(num(1)) },
-			"the command was not accepted: negative",
+			"the command was refused: negative",
 		},
 		"accepted": {
 			func(t TB) { Given(t, validToy()).When(num(1)).ThenRejected("negative") },

@@ -172,7 +172,7 @@ func (d *Decision[S]) Then(want ...proto.Message) *Scenario[S] {
 	t := d.scenario.t
 	t.Helper()
 	if d.err != nil {
-		t.Fatalf("the command was not accepted: %v", d.err)
+		t.Fatalf("the command was refused: %v", d.err)
 	}
 
 	want = asRecorded(d.scenario.aggregate, d.stream, want)

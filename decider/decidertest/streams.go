@@ -383,7 +383,7 @@ type Outcome struct {
 func (o *Outcome) requireAccepted() *Streams {
 	o.streams.t.Helper()
 	if o.err != nil {
-		o.streams.t.Fatalf("the command was not accepted: %v", o.err)
+		o.streams.t.Fatalf("the command was refused: %v", o.err)
 	}
 
 	return o.streams.withEvents(o.events)

@@ -199,7 +199,7 @@ type sentForget struct {
 	// keys are the keys that the stream had before the command was sent.
 	keys    []encryption.KeyID
 	outcome wire.Outcome
-	// failure explains why the command was not accepted. It is empty if the command was accepted.
+	// failure explains why the command was refused. It is empty if the command was accepted.
 	failure string
 	// applied is true once the read model has applied the event, and the keys are erased.
 	applied bool
@@ -408,7 +408,7 @@ func (f *sentForget) finish(outcome wire.Outcome, err error) {
 			"signing key, and a policy that permits %s; the log of the role command names the policy",
 			outcome.Code, personal.Service, personal.ForgetType)
 	case outcome.Kind != event.Accepted:
-		f.failure = fmt.Sprintf("the command was not accepted (%s)", outcome.Code)
+		f.failure = fmt.Sprintf("the command was refused (%s)", outcome.Code)
 	}
 }
 

@@ -86,7 +86,7 @@ func findRemainders(
 }
 
 // findRejectedRemainders returns the places that can contain the data of a subject that no stream has, because its
-// commands were not accepted. The dates hold for commands that were sent until now. The errors are those of
+// commands were refused. The dates hold for commands that were sent until now. The errors are those of
 // findRemainders.
 func findRejectedRemainders(ctx context.Context, services *program.Services) ([]Remainder, error) {
 	remainders, err := findTopicRemainders(ctx, services, nil, services.Now().UTC())

@@ -83,7 +83,7 @@ type call struct {
 	event body
 	// accepted is when the caller was told that the command has taken effect, or zero.
 	accepted time.Time
-	// refused is true if the command was sent only once, and was not accepted.
+	// refused is true if the command was sent only once, and was refused.
 	refused bool
 	// refusal is the code of the last response, if that response did not accept the command.
 	refusal string

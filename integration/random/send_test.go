@@ -88,7 +88,7 @@ func (r *run) noteRefusal(index int, sub submission, resp harness.Response) {
 	}
 }
 
-// isExpectedRefusal reports whether the program's rules or the plan explain why a command was not accepted.
+// isExpectedRefusal reports whether the program's rules or the plan explain why a command was refused.
 func isExpectedRefusal(f facts, verb string, resp harness.Response) bool {
 	switch resp.Code() {
 	case "insufficient_funds", "not_unique", "outside_partition_key", "permission_denied":

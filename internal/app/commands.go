@@ -86,8 +86,8 @@ func (a *App) Await(
 	}
 	sender := system.Senders.For(principal.FromContext(ctx))
 	first, last, err = sender.Await(ctx, command, aggregate, contentType, body, until)
-	lastUnsuccessful := last.Kind > event.Accepted
-	if lastUnsuccessful && !system.maySee(ctx, last, actionRead) {
+	lastRefused := last.Kind > event.Accepted
+	if lastRefused && !system.maySee(ctx, last, actionRead) {
 		last = wire.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was rejected"}
 	}
 

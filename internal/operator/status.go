@@ -15,19 +15,19 @@ type PipelineStatus struct {
 
 // AggregateFlow contains the command processing statistics of an aggregate type.
 type AggregateFlow struct {
-	Aggregate          string                `json:"aggregate" example:"order"`
-	BuiltIn            bool                  `json:"builtIn,omitempty" example:"false" doc:"True for one of cqrsflow's own aggregate types, such as user."`
-	Commands           float64               `json:"commands" doc:"Commands decided per second."`
-	Events             float64               `json:"events" doc:"Events appended per second."`
-	Minute             []int                 `json:"minute" doc:"Events appended in each second of the last minute, the latest last." nullable:"false"`
-	P50                float64               `json:"p50,omitempty" doc:"Median time that callers of this API waited for an outcome, in seconds. Absent if there were no callers."`
-	P99                float64               `json:"p99,omitempty" doc:"99th percentile of the time that callers waited for an outcome, in seconds."`
-	Waiting            int64                 `json:"waiting" doc:"Commands in the log that are not decided yet, or -1 if that is unknown."`
-	Unknown            string                `json:"unknown,omitempty" doc:"Why the number of waiting commands, or the processes, are unknown."`
-	Partitions         []FlowPartition       `json:"partitions" doc:"The partitions of the commands topic." nullable:"false"`
-	Followers          []FollowedStore       `json:"followers,omitempty" doc:"The local stores of processes that do not own their partitions. Absent without the setting processor.follow." nullable:"false"`
-	Unsuccessful       int                   `json:"refused" doc:"Number of commands that were not accepted during the last minute."`
-	LatestUnsuccessful []UnsuccessfulCommand `json:"refusals" doc:"The latest commands that were not accepted, latest first." nullable:"false"`
+	Aggregate     string           `json:"aggregate" example:"order"`
+	BuiltIn       bool             `json:"builtIn,omitempty" example:"false" doc:"True for one of cqrsflow's own aggregate types, such as user."`
+	Commands      float64          `json:"commands" doc:"Commands decided per second."`
+	Events        float64          `json:"events" doc:"Events appended per second."`
+	Minute        []int            `json:"minute" doc:"Events appended in each second of the last minute, the latest last." nullable:"false"`
+	P50           float64          `json:"p50,omitempty" doc:"Median time that callers of this API waited for an outcome, in seconds. Absent if there were no callers."`
+	P99           float64          `json:"p99,omitempty" doc:"99th percentile of the time that callers waited for an outcome, in seconds."`
+	Waiting       int64            `json:"waiting" doc:"Commands in the log that are not decided yet, or -1 if that is unknown."`
+	Unknown       string           `json:"unknown,omitempty" doc:"Why the number of waiting commands, or the processes, are unknown."`
+	Partitions    []FlowPartition  `json:"partitions" doc:"The partitions of the commands topic." nullable:"false"`
+	Followers     []FollowedStore  `json:"followers,omitempty" doc:"The local stores of processes that do not own their partitions. Absent without the setting processor.follow." nullable:"false"`
+	Refused       int              `json:"refused" doc:"Number of commands that were refused during the last minute."`
+	LatestRefused []RefusedCommand `json:"refusals" doc:"The latest commands that were refused, latest first." nullable:"false"`
 }
 
 // FollowedStore is a local store that a command processor keeps for the partition of another process.
@@ -48,8 +48,8 @@ type FlowPartition struct {
 	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet, or -1 if it is unknown. It is 0 if only transaction markers are left."`
 }
 
-// UnsuccessfulCommand summarizes a command that was not accepted.
-type UnsuccessfulCommand struct {
+// RefusedCommand summarizes a command that was refused.
+type RefusedCommand struct {
 	Stream    string    `json:"stream"`
 	CommandID string    `json:"commandId"`
 	Command   string    `json:"command,omitempty" example:"order.v1.ShipOrder"`
@@ -58,9 +58,9 @@ type UnsuccessfulCommand struct {
 	Time      time.Time `json:"time"`
 }
 
-// UnsuccessfulCommandOf summarizes the outcome of a command that was not accepted.
-func UnsuccessfulCommandOf(o *wire.Outcome) UnsuccessfulCommand {
-	return UnsuccessfulCommand{
+// RefusedCommandOf summarizes the outcome of a command that was refused.
+func RefusedCommandOf(o *wire.Outcome) RefusedCommand {
+	return RefusedCommand{
 		Stream:    string(o.Stream),
 		CommandID: o.CommandID,
 		Command:   o.Command,

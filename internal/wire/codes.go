@@ -1,6 +1,6 @@
 package wire
 
-// The codes of the unsuccessful outcomes that the command processor produces. Command handlers define further codes.
+// The codes of the refusals that the command processor produces. Command handlers define further codes.
 const (
 	// CodeInvalid means that the command violates a rule, such as a validation rule of its schema.
 	CodeInvalid = "invalid_command"

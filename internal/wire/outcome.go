@@ -61,7 +61,7 @@ type Outcome struct {
 	// Command is the command's type. It is set only if the command appended no events, because otherwise the events
 	// identify the command.
 	Command string
-	// Signature is a hash of the command's signature. It is set if the command was not accepted, or is a repetition.
+	// Signature is a hash of the command's signature. It is set if the command was refused, or is a repetition.
 	// The processor uses it to recognize copies of the command's record.
 	Signature []byte
 	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
@@ -78,7 +78,7 @@ type Outcome struct {
 	// Service is the service whose valid service key has signed the command: "billing", or "acme/billing" for the key
 	// of one tenant.
 	Service string
-	// Reactor is the name of the reactor that has sent the command. It is set only if the command was not accepted.
+	// Reactor is the name of the reactor that has sent the command. It is set only if the command was refused.
 	Reactor string
 	// TenantUnverified is true if the command names a tenant, but lacks a valid signature for that tenant. Anybody can
 	// have written such a command, so the tenant must not see it.

@@ -49,7 +49,7 @@ func newProcessorMetrics(repairs *prometheus.CounterVec) *processorMetrics {
 		restoredEvents: metrics.NewCounter("cqrsflow_restored_events_total",
 			"Events read to restore partitions.", "aggregate"),
 		causedRejections: metrics.NewCounter("cqrsflow_caused_commands_rejected_total",
-			"Commands that were not accepted and that have a causation ID, as those of reactors do, or a service key.",
+			"Commands that were refused and that have a causation ID, as those of reactors do, or a service key.",
 			"aggregate", "code"),
 		panics: metrics.NewCounter("cqrsflow_decider_panics_total",
 			"Panics in an aggregate's functions.", "aggregate"),

@@ -51,7 +51,7 @@ func sendEnd(ctx context.Context, services *program.Services, id event.StreamID)
 		return err
 	}
 	if outcome.Kind != event.Accepted {
-		return fmt.Errorf("the command was not accepted: %s: %s", outcome.Code, outcome.Message)
+		return fmt.Errorf("the command was refused: %s: %s", outcome.Code, outcome.Message)
 	}
 
 	return nil

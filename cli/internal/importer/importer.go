@@ -37,7 +37,7 @@ type Report struct {
 	Accepted int `json:"accepted"`
 	// AlreadyImported is the number of commands that an earlier import has applied.
 	AlreadyImported int `json:"before"`
-	// Rejected counts the commands with an unsuccessful outcome, by error code. It excludes the AlreadyImported
+	// Rejected counts the commands with a refusal, by error code. It excludes the AlreadyImported
 	// commands.
 	Rejected map[string]int `json:"refused"`
 	// Failed is the number of commands without an outcome.

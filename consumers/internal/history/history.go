@@ -74,7 +74,7 @@ func (Model) Views() map[string]string {
 }
 
 // Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
-// transactions also by target. Outcomes without events are indexed by stream and command. Unsuccessful outcomes, whose
+// transactions also by target. Outcomes without events are indexed by stream and command. Refusals, whose
 // "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
 // DeleteExpired uses the index by age, and readstore.History.Summary uses the indexes whose names end in "summary".
 func (Model) Indexes() map[string]string {

@@ -30,7 +30,7 @@ func (h *handler) disclosedStatus(ctx context.Context, status *operator.Pipeline
 	for i := range out.Aggregates {
 		flow := &out.Aggregates[i]
 		if !visible[flow.Aggregate] {
-			flow.LatestUnsuccessful = []operator.UnsuccessfulCommand{}
+			flow.LatestRefused = []operator.RefusedCommand{}
 		}
 		if !seesAll {
 			hideReasons(&flow.Unknown)

@@ -47,28 +47,28 @@ func (m *Monitor) aggregateStatus(
 	stats := m.commands.Of(aggregate)
 	partitions, err := measurement.Lag(ctx, m.commandGroup(), m.topicsOf(aggregate).Commands)
 	status := operator.AggregateFlow{
-		Aggregate:          aggregate,
-		BuiltIn:            slices.Contains(m.builtInLogs, aggregate),
-		Commands:           stats.Commands,
-		Events:             stats.Events,
-		Minute:             stats.Minute,
-		P50:                stats.P50.Seconds(),
-		P99:                stats.P99.Seconds(),
-		Unsuccessful:       stats.Unsuccessful,
-		LatestUnsuccessful: []operator.UnsuccessfulCommand{},
-		Partitions:         partitions,
-		Followers:          followedStores(aggregate, partitions, measurement.Followers(m.commandGroup())),
-		Waiting:            admin.TotalLag(partitions),
+		Aggregate:     aggregate,
+		BuiltIn:       slices.Contains(m.builtInLogs, aggregate),
+		Commands:      stats.Commands,
+		Events:        stats.Events,
+		Minute:        stats.Minute,
+		P50:           stats.P50.Seconds(),
+		P99:           stats.P99.Seconds(),
+		Refused:       stats.Refused,
+		LatestRefused: []operator.RefusedCommand{},
+		Partitions:    partitions,
+		Followers:     followedStores(aggregate, partitions, measurement.Followers(m.commandGroup())),
+		Waiting:       admin.TotalLag(partitions),
 	}
 	if err != nil {
 		status.Unknown = err.Error()
 	}
 
-	for i := range stats.LatestUnsuccessful {
-		outcome := &stats.LatestUnsuccessful[i]
-		unsuccessful := operator.UnsuccessfulCommandOf(outcome)
-		unsuccessful.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
-		status.LatestUnsuccessful = append(status.LatestUnsuccessful, unsuccessful)
+	for i := range stats.LatestRefused {
+		outcome := &stats.LatestRefused[i]
+		refused := operator.RefusedCommandOf(outcome)
+		refused.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
+		status.LatestRefused = append(status.LatestRefused, refused)
 	}
 
 	return status

@@ -12,14 +12,14 @@ import (
 const (
 	// maxSamples is how many of the latest durations are kept for each name.
 	maxSamples = 512
-	// maxUnsuccessful is how many of the latest unsuccessful outcomes are kept for each name.
-	maxUnsuccessful = 5
+	// maxRefused is how many of the latest refusals are kept for each name.
+	maxRefused = 5
 	// rateSeconds is the period over which rates are averaged. It is short, so that the rates follow changes quickly.
 	rateSeconds = 10
 )
 
 // meter keeps statistics about the last minute in constant memory: how many commands were decided, which commands were
-// not accepted, and how long operations took. It collects them by name, such as the name of an aggregate type or a
+// refused, and how long operations took. It collects them by name, such as the name of an aggregate type or a
 // projection. The zero value is ready to use. It is safe for concurrent use.
 type meter struct {
 	// Now defaults to time.Now.
@@ -32,16 +32,16 @@ type meter struct {
 // minute contains the statistics of one name for the last minute.
 type minute struct {
 	// seconds is a ring buffer, indexed by the Unix time modulo 60.
-	seconds      [60]second
-	samples      []sample // a ring buffer whose oldest element is at index next
-	next         int
-	unsuccessful []wire.Outcome // the latest first
+	seconds [60]second
+	samples []sample // a ring buffer whose oldest element is at index next
+	next    int
+	refused []wire.Outcome // the latest first
 }
 
 // second contains the counts of the second that begins at the Unix time unix.
 type second struct {
-	unix                           int64
-	commands, events, unsuccessful int
+	unix                      int64
+	commands, events, refused int
 }
 
 // sample is the duration of one operation, and the time at which it was recorded.
@@ -56,10 +56,10 @@ type Numbers struct {
 	Commands, Events float64
 	// Minute contains the number of events in each of the last 59 seconds, the oldest first, without the current one.
 	Minute []int
-	// Unsuccessful is how many commands were not accepted during the last minute.
-	Unsuccessful int
-	// LatestUnsuccessful contains the latest unsuccessful outcomes of any age, newest first, without their states.
-	LatestUnsuccessful []wire.Outcome
+	// Refused is how many commands were refused during the last minute.
+	Refused int
+	// LatestRefused contains the latest refusals of any age, newest first, without their states.
+	LatestRefused []wire.Outcome
 	// P50 and P99 are percentiles of the durations in the last minute. Only the latest 512 durations count. Both are 0
 	// if there were none.
 	P50, P99 time.Duration
@@ -103,11 +103,11 @@ func (m *meter) Decided(outcome wire.Outcome) {
 	}
 
 	if outcome.Kind != event.Accepted {
-		counts.unsuccessful++
+		counts.refused++
 		outcome.State = nil
 		outcome.Digest = nil
-		older := stats.unsuccessful[:min(len(stats.unsuccessful), maxUnsuccessful-1)]
-		stats.unsuccessful = append([]wire.Outcome{outcome}, older...)
+		older := stats.refused[:min(len(stats.refused), maxRefused-1)]
+		stats.refused = append([]wire.Outcome{outcome}, older...)
 	}
 }
 
@@ -140,7 +140,7 @@ func (m *meter) Of(name string) (numbers Numbers) {
 	for _, entry := range stats.seconds {
 		age := now.Unix() - entry.unix
 		if age >= 0 && age < int64(len(stats.seconds)) {
-			numbers.Unsuccessful += entry.unsuccessful
+			numbers.Refused += entry.refused
 		}
 		if age >= 1 && age <= int64(len(numbers.Minute)) {
 			numbers.Minute[len(numbers.Minute)-int(age)] = entry.events
@@ -152,7 +152,7 @@ func (m *meter) Of(name string) (numbers Numbers) {
 		}
 	}
 
-	numbers.LatestUnsuccessful = slices.Clone(stats.unsuccessful)
+	numbers.LatestRefused = slices.Clone(stats.refused)
 	var durations []time.Duration
 	for _, entry := range stats.samples {
 		if now.Sub(entry.at) < time.Minute {

@@ -35,18 +35,18 @@ func TestMeterReportsTheLastMinute(t *testing.T) {
 
 	now = now.Add(time.Second)
 	n := m.Of("order")
-	if n.Commands != 10 || n.Events < 17.9 || n.Events > 18.1 || n.Unsuccessful != 10 || n.P50 != 51*time.Millisecond ||
+	if n.Commands != 10 || n.Events < 17.9 || n.Events > 18.1 || n.Refused != 10 || n.P50 != 51*time.Millisecond ||
 		n.P99 != 100*time.Millisecond {
-		t.Errorf("got %+v, want 10 commands/s, 18 events/s, 10 unsuccessful, P50 51ms and P99 100ms", n)
+		t.Errorf("got %+v, want 10 commands/s, 18 events/s, 10 refused, P50 51ms and P99 100ms", n)
 	}
 
 	if last := n.Minute[len(n.Minute)-10:]; n.Minute[0] != 0 || last[0] != 18 || last[9] != 18 {
 		t.Errorf("events by second: %v, want 0 at first and 18 in the last ten seconds", n.Minute)
 	}
 
-	if len(n.LatestUnsuccessful) != maxUnsuccessful || n.LatestUnsuccessful[0].CommandID != "90" ||
-		n.LatestUnsuccessful[0].State != nil {
-		t.Errorf("unsuccessful outcomes: %+v, want the latest first, without states", n.LatestUnsuccessful)
+	if len(n.LatestRefused) != maxRefused || n.LatestRefused[0].CommandID != "90" ||
+		n.LatestRefused[0].State != nil {
+		t.Errorf("refusals: %+v, want the latest first, without states", n.LatestRefused)
 	}
 
 	if n := m.Of("customer"); n.Commands != 0 {
@@ -54,9 +54,9 @@ func TestMeterReportsTheLastMinute(t *testing.T) {
 	}
 
 	now = now.Add(2 * time.Minute)
-	if n := m.Of("order"); n.Commands != 0 || n.Unsuccessful != 0 || n.P99 != 0 ||
-		len(n.LatestUnsuccessful) != maxUnsuccessful {
-		t.Errorf("two minutes later: %+v, want zeros, but the latest unsuccessful outcomes", n)
+	if n := m.Of("order"); n.Commands != 0 || n.Refused != 0 || n.P99 != 0 ||
+		len(n.LatestRefused) != maxRefused {
+		t.Errorf("two minutes later: %+v, want zeros, but the latest refusals", n)
 	}
 }
 

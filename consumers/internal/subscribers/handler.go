@@ -127,7 +127,7 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, isReadA
 	return err
 }
 
-// resultAfterRefusal returns the result of a call in which a command was not accepted. returned is the handler's error.
+// resultAfterRefusal returns the result of a call in which a command was refused. returned is the handler's error.
 // A handler that has ignored the refusal may have acted on it, so only an operator may send the command again.
 func resultAfterRefusal(refusal, returned error) error {
 	if errors.Is(returned, refusal) && usercode.ResultOf(returned) != usercode.Skipped {

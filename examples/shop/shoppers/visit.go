@@ -67,7 +67,7 @@ type commandResult struct {
 }
 
 // Run simulates the visits. A run that was interrupted can be repeated, because commands have the same IDs each
-// time and are applied only once. It returns an error if a request fails or a command is not accepted.
+// time and are applied only once. It returns an error if a request fails or a command is refused.
 func (v *Visits) Run(ctx context.Context) (Report, error) {
 	if err := v.People.Check(); err != nil {
 		return Report{}, err
@@ -169,7 +169,7 @@ const maxAttempts = 5
 const retryDelay = 200 * time.Millisecond
 
 // sendUntilAccepted sends the commands until all are accepted. They have the same IDs each time, so none is applied
-// twice. It returns an error if a request fails or a command is not accepted.
+// twice. It returns an error if a request fails or a command is refused.
 func (v *Visits) sendUntilAccepted(ctx context.Context, lines []byte, sent []line) ([]commandResult, error) {
 	for attempt := 1; ; attempt++ {
 		text, err := v.Send(ctx, lines)

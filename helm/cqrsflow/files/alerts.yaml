@@ -126,7 +126,7 @@ CqrsflowTransactionsAbort:
 CqrsflowCausedCommandsRejected:
   expr: sum by (namespace, aggregate, code) (increase(cqrsflow_caused_commands_rejected_total[15m]) > 0 or (cqrsflow_caused_commands_rejected_total unless cqrsflow_caused_commands_rejected_total offset 15m)) > 0
   severity: warning
-  summary: '{{ "commands that a reactor or another service sent to {{ $labels.aggregate }} were not accepted: {{ $labels.code }}" }}'
+  summary: '{{ "commands that a reactor or another service sent to {{ $labels.aggregate }} were refused: {{ $labels.code }}" }}'
   runbook: caused-commands-rejected
 # Many fast restores would hide a slow one in the average. The quantile is the upper bound of the slowest one's bucket.
 CqrsflowRestoresSlow:

@@ -70,7 +70,7 @@ func TestCommandsWithoutEventsAreForTheirSenders(t *testing.T) {
 	}
 }
 
-func TestUnsuccessfulOutcomesHideTheVersionOfUnreadableStreams(t *testing.T) {
+func TestRefusedOutcomesHideTheVersionOfUnreadableStreams(t *testing.T) {
 	f := ownedByAda(t)
 	f.processor.override = func(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
 		o := wire.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Rejected, Version: 77}

@@ -404,7 +404,7 @@ func (h *history) Refusals(context.Context, readstore.RefusalFilter) (readstore.
 	return readstore.Refusals{}, h.err
 }
 
-func (h *history) UnsuccessfulCommands(_ context.Context, id string, _ []string) ([]wire.Outcome, error) {
+func (h *history) RefusedCommands(_ context.Context, id string, _ []string) ([]wire.Outcome, error) {
 	if h.outcome.CommandID != id || h.outcome.Kind == event.Accepted {
 		return nil, nil
 	}

@@ -22,8 +22,8 @@ func (*fakePipeline) Status(context.Context) (*operator.PipelineStatus, error) {
 	return &operator.PipelineStatus{
 		Time: start,
 		Aggregates: []operator.AggregateFlow{
-			{Aggregate: "order", Waiting: 7, LatestUnsuccessful: []operator.UnsuccessfulCommand{{Stream: "o1"}}},
-			{Aggregate: "user", LatestUnsuccessful: []operator.UnsuccessfulCommand{{Stream: "ada"}}},
+			{Aggregate: "order", Waiting: 7, LatestRefused: []operator.RefusedCommand{{Stream: "o1"}}},
+			{Aggregate: "user", LatestRefused: []operator.RefusedCommand{{Stream: "ada"}}},
 		},
 		Consumers: []operator.ConsumerStatus{{
 			Name:    "payments",
@@ -92,13 +92,13 @@ func TestPipeline(t *testing.T) {
 		var seen []string
 		for _, a := range decode[operator.PipelineStatus](t,
 			f.do(http.MethodGet, "/v1/pipeline", "", "Authorization", "Bearer "+who).want(200).body).Aggregates {
-			for _, r := range a.LatestUnsuccessful {
+			for _, r := range a.LatestRefused {
 				seen = append(seen, r.Stream)
 			}
 		}
 
 		if got := strings.Join(seen, " "); got != want {
-			t.Errorf("%s sees unsuccessful commands of %s, not %s", who, got, want)
+			t.Errorf("%s sees refused commands of %s, not %s", who, got, want)
 		}
 	}
 

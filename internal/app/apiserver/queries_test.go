@@ -269,7 +269,7 @@ func TestState(t *testing.T) {
 	}
 }
 
-// The list includes commands that were not accepted.
+// The list includes commands that were refused.
 func TestCommandsOfAStream(t *testing.T) {
 	f := newFixture(t)
 	f.history.outcome = wire.Outcome{

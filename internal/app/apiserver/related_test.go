@@ -50,7 +50,7 @@ func TestRelated(t *testing.T) {
 		Code:      "no",
 	}
 	if got := decode[api.RelatedList](t,
-		f.do(http.MethodGet, "/v1/events?correlation=c", "").want(200).body).Unsuccessful; len(got) != 1 ||
+		f.do(http.MethodGet, "/v1/events?correlation=c", "").want(200).body).Refused; len(got) != 1 ||
 		got[0].Aggregate != "order" || got[0].Stream != "o1" || got[0].Code != "no" {
 		t.Errorf("rejected: %+v", got)
 	}

@@ -259,7 +259,7 @@ func encodeBody(aggregate *aggregates.Type, commandType string, text []byte) (co
 }
 
 // printOutcome prints the outcome of the command and, with --await, the outcome that ended the wait. It returns Failed
-// if either outcome is unsuccessful, unless repeating the command can help.
+// if either outcome is refused, unless repeating the command can help.
 func (c *Publish) printOutcome(env *Env, outcome, awaited wire.Outcome) error {
 	out := env.describeOutcome(outcome)
 	if awaited.Kind != 0 {
@@ -276,7 +276,7 @@ func (c *Publish) printOutcome(env *Env, outcome, awaited wire.Outcome) error {
 			wire.ErrReleaseMismatch, outcome.CommandID)
 	}
 
-	awaitedFailed := awaited.Kind > event.Accepted // Kind is 0 without --await, and unsuccessful kinds follow Accepted.
+	awaitedFailed := awaited.Kind > event.Accepted // Kind is 0 without --await, and the kinds of refusal follow Accepted.
 	if outcome.Kind != event.Accepted || awaitedFailed {
 		return Failed{}
 	}

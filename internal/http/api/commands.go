@@ -46,11 +46,11 @@ type Attempt struct {
 	CommandID     string      `json:"commandId"`
 	Command       string      `json:"command,omitempty" doc:"The command's type. Absent if the command appended events and is not a transaction." example:"order.v1.ShipOrder"`
 	Outcome       string      `json:"outcome" enum:"accepted,rejected,conflict,denied,invalid"`
-	Code          string      `json:"code,omitempty" doc:"The reason why the command was not accepted, as a code." example:"order_not_paid"`
+	Code          string      `json:"code,omitempty" doc:"The reason why the command was refused, as a code." example:"order_not_paid"`
 	Detail        string      `json:"detail,omitempty" doc:"The reason as text."`
 	Replayed      bool        `json:"replayed,omitempty" doc:"True if a command with this ID had already been accepted, so that this one was not executed."`
 	Uncompared    bool        `json:"uncompared,omitempty" doc:"True if the repetition was recognized only by its ID, so that it may differ from the accepted command."`
-	Version       int64       `json:"version" doc:"Version of the aggregate after the command, or the version on which an unsuccessful command was decided. It is 0 if the command has failed before that."`
+	Version       int64       `json:"version" doc:"Version of the aggregate after the command, or the version on which a refused command was decided. It is 0 if the command has failed before that."`
 	Offset        int64       `json:"offset" doc:"The command's offset in its partition. It distinguishes attempts that have the same ID."`
 	RecordedTime  string      `json:"recordedTime" format:"date-time"`
 	Principal     string      `json:"principal,omitempty" doc:"The sender of the command."`

@@ -5,7 +5,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// ProblemOfOutcome returns the problem for a command that was not accepted.
+// ProblemOfOutcome returns the problem for a command that was refused.
 func ProblemOfOutcome(outcome wire.Outcome) *Problem {
 	if outcome.IsReleaseMismatch() {
 		return NewProblem(CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")

@@ -82,17 +82,17 @@ type Related struct {
 	Event
 }
 
-// RelatedCommand is an unsuccessful command with the requested correlation ID, together with its aggregate type.
+// RelatedCommand is a refused command with the requested correlation ID, together with its aggregate type.
 type RelatedCommand struct {
 	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
-	operator.UnsuccessfulCommand
+	operator.RefusedCommand
 }
 
 // RelatedList is a page of related events, which can belong to several streams.
 type RelatedList struct {
-	Unsuccessful []RelatedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were not accepted, at most 100. Present only on the first page."`
-	Items        []Related        `json:"items" doc:"In the order of recording, or its reverse if order is newest." nullable:"false"`
-	Cursor       string           `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
+	Refused []RelatedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were refused, at most 100. Present only on the first page."`
+	Items   []Related        `json:"items" doc:"In the order of recording, or its reverse if order is newest." nullable:"false"`
+	Cursor  string           `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
 // EventSummary says what has happened in the aggregate types whose whole history the caller may see.
@@ -107,7 +107,7 @@ type AggregateTotals struct {
 	Streams   operator.Count `json:"streams"`
 	Events    operator.Count `json:"events"`
 	Accepted  operator.Count `json:"accepted" doc:"Accepted commands. A transaction counts for the type of its last event."`
-	Refused   operator.Count `json:"refused" doc:"Commands that were not accepted, within history.rejection_retention."`
+	Refused   operator.Count `json:"refused" doc:"Commands that were refused, within history.rejection_retention."`
 }
 
 // LatestEvent identifies an event, without its data.
@@ -119,7 +119,7 @@ type LatestEvent struct {
 	RecordedTime time.Time `json:"recordedTime"`
 }
 
-// Refusal is a command that was not accepted.
+// Refusal is a command that was refused.
 type Refusal struct {
 	RelatedCommand
 	Outcome       string `json:"outcome" enum:"rejected,conflict,denied,invalid"`

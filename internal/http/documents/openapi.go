@@ -399,7 +399,7 @@ func DescribeOutcomes(builder *Builder, route *api.Route) {
 			"List the commands to the stream",
 			"The commands with their outcomes, latest first. To see commands of other callers that appended no "+
 				"events, the caller needs the permission for the history of all streams. Get a single outcome to "+
-				"see the state on which an unsuccessful command was decided.",
+				"see the state on which a refused command was decided.",
 			dtoOf[api.CommandList](builder), []*huma.Param{idParam})
 	}
 }

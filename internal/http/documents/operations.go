@@ -36,7 +36,7 @@ func DescribeSummary(builder *Builder, route *api.Route) {
 		dtoOf[api.EventSummary](builder), nil)
 }
 
-// DescribeRefusals describes the operation that lists the commands that were not accepted.
+// DescribeRefusals describes the operation that lists the commands that were refused.
 func DescribeRefusals(builder *Builder, route *api.Route) {
 	builder.addQuery(route, route.Path, "listRefusals", "events", "List refused commands",
 		"The commands that were rejected, denied, invalid or in conflict, also those of streams that do not exist. "+

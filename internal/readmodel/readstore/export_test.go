@@ -2,9 +2,9 @@ package readstore
 
 // These are exported for tests of PostgreSQL's plans for them.
 const (
-	RelatedSQL               = relatedSQL
-	UnsuccessfulFollowUpsSQL = unsuccessfulFollowUpsSQL
-	UnsuccessfulCommandsSQL  = unsuccessfulCommandsSQL
+	RelatedSQL          = relatedSQL
+	RefusedFollowUpsSQL = refusedFollowUpsSQL
+	RefusedCommandsSQL  = refusedCommandsSQL
 )
 
 // IsListening reports whether the LISTEN connection works.

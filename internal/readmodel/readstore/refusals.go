@@ -22,7 +22,7 @@ const UnverifiedMark = "?"
 // maxRefusalGroups limits Refusals.Groups.
 const maxRefusalGroups = 50
 
-// RefusalFilter selects commands that were not accepted. Empty texts and zero times select everything.
+// RefusalFilter selects commands that were refused. Empty texts and zero times select everything.
 type RefusalFilter struct {
 	// Aggregates are the names of the aggregate types, and Shared are those of them that have no tenants.
 	Aggregates, Shared []string
@@ -38,7 +38,7 @@ type RefusalFilter struct {
 	Cursor string
 }
 
-// Refusal is a command that was not accepted.
+// Refusal is a command that was refused.
 type Refusal struct {
 	RefusalKey
 	// Tenant can begin with UnverifiedMark.
@@ -86,7 +86,7 @@ func (f RefusalFilter) conditions() *where {
 	return clause
 }
 
-// Refusals returns a page of the commands that were not accepted. It returns ErrBadCursor for an invalid cursor.
+// Refusals returns a page of the commands that were refused. It returns ErrBadCursor for an invalid cursor.
 func (h *History) Refusals(ctx context.Context, filter RefusalFilter) (result Refusals, err error) {
 	clause := filter.conditions()
 	if filter.Cursor == "" {

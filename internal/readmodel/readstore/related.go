@@ -112,20 +112,20 @@ func (h *History) related(
 	return Page[Event]{Items: events, Cursor: next.String()}, nil
 }
 
-// unsuccessfulCommandsSQL excludes the outcomes of accepted commands, whose kind is 1. The number is a literal, so that
+// refusedCommandsSQL excludes the outcomes of accepted commands, whose kind is 1. The number is a literal, so that
 // PostgreSQL's planner can skip these outcomes.
-const unsuccessfulCommandsSQL = outcomeSelect + servedOutcomes + `
+const refusedCommandsSQL = outcomeSelect + servedOutcomes + `
 WHERE (command_id = $1 OR correlation_id COLLATE "C" = $1) AND kind > 1
 	AND aggregate = ANY ($2) AND tenant IN ($4, '')
 ORDER BY recorded_time LIMIT $3`
 
-// UnsuccessfulCommands returns the outcomes of commands that were not accepted and that have id as their command ID or
+// RefusedCommands returns the outcomes of commands that were refused and that have id as their command ID or
 // correlation ID. It covers the streams of the given aggregate types, and returns at most 100 outcomes, in the order of
 // recording and without State.
-func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]wire.Outcome, error) {
-	rows, _ := h.pool.Query(ctx, unsuccessfulCommandsSQL, id, aggregates, maxFollowed, principal.Tenant(ctx))
+func (h *History) RefusedCommands(ctx context.Context, id string, aggregates []string) ([]wire.Outcome, error) {
+	rows, _ := h.pool.Query(ctx, refusedCommandsSQL, id, aggregates, maxFollowed, principal.Tenant(ctx))
 	all, _, err := collect(rows, maxFollowed, scanOutcome, outcomeBytes)
-	return all, StoreError(ctx, fmt.Sprintf("unsuccessful commands with the ID %q", id), err)
+	return all, StoreError(ctx, fmt.Sprintf("refused commands with the ID %q", id), err)
 }
 
 // followedSQL selects the events of the types $2 that reactors have caused in response to the events $1, which are
@@ -133,15 +133,15 @@ func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregate
 const followedSQL = eventSelect + servedEvents +
 	`WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
-// unsuccessfulFollowUpsSQL selects the commands that reactors have sent in response to the events $1. It leaves out
+// refusedFollowUpsSQL selects the commands that reactors have sent in response to the events $1. It leaves out
 // accepted commands (kind 1) and those that can be sent again: dead-lettered commands, and those of subscribers.
-const unsuccessfulFollowUpsSQL = outcomeSelect + servedOutcomes + `o
+const refusedFollowUpsSQL = outcomeSelect + servedOutcomes + `o
 WHERE origin = ANY ($1) AND kind > 1 AND NOT dead_lettered AND EXISTS (SELECT FROM {views}.all_history_refusals r
 	WHERE (r.aggregate, r.stream, r.tenant, r.command_id) = (o.aggregate, o.stream, o.tenant, o.command_id)
 		AND r.reactor IS NOT NULL)
 ORDER BY recorded_time LIMIT $2`
 
-// maxFollowed limits the events, and the unsuccessful outcomes, that Followed returns.
+// maxFollowed limits the events, and the refusals, that Followed returns.
 const maxFollowed = 100
 
 // Followed returns the outcomes of the commands that reactors have sent in response to the events of an accepted
@@ -163,13 +163,13 @@ func (h *History) Followed(ctx context.Context, cause wire.Outcome, eventTypes [
 		outcomes = append(outcomes, outcomeOfEvent(envelope))
 	}
 
-	rows, _ := h.pool.Query(ctx, unsuccessfulFollowUpsSQL, cause.Origins(), maxFollowed)
-	unsuccessful, err := pgx.CollectRows(rows, scanOutcome)
+	rows, _ := h.pool.Query(ctx, refusedFollowUpsSQL, cause.Origins(), maxFollowed)
+	refused, err := pgx.CollectRows(rows, scanOutcome)
 	if err != nil {
 		return nil, StoreError(ctx, action, err)
 	}
 
-	outcomes = append(outcomes, unsuccessful...)
+	outcomes = append(outcomes, refused...)
 	slices.SortStableFunc(outcomes, func(a, b wire.Outcome) int { return a.RecordedTime.Compare(b.RecordedTime) })
 	return outcomes, nil
 }

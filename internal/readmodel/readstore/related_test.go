@@ -113,9 +113,9 @@ func TestFollowed(t *testing.T) {
 	}
 
 	for id, want := range map[string]int{"first": 1, "no-first": 1, "no-other": 1, "nobody": 0} {
-		if got, err := h.UnsuccessfulCommands(t.Context(), id, []string{"order"}); err != nil || len(got) != want ||
+		if got, err := h.RefusedCommands(t.Context(), id, []string{"order"}); err != nil || len(got) != want ||
 			want > 0 && got[0].Stream != "o1" {
-			t.Errorf("unsuccessful commands with the ID %s: %+v, %v", id, got, err)
+			t.Errorf("refused commands with the ID %s: %+v, %v", id, got, err)
 		}
 	}
 
@@ -161,13 +161,13 @@ func TestFollowed(t *testing.T) {
 		SELECT 'order', 'more-' || n, 'c', 2, 1, false, 'request-' || n, now(), 0, n, n, 'order/o/' || n, false FROM generate_series(1000, 9999) AS n`)
 	s.Exec(`ANALYZE cqrsflow_history_v1.eventless`)
 	var plan string
-	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.UnsuccessfulFollowUpsSQL,
+	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RefusedFollowUpsSQL,
 		[]string{"order/o1/1"}, 9).
 		Scan(&plan); err != nil || !strings.Contains(plan, "eventless_origin") {
 		t.Errorf("%v, %s", err, plan)
 	}
 
-	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.UnsuccessfulCommandsSQL, "first",
+	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RefusedCommandsSQL, "first",
 		[]string{"order"}, 9, "").Scan(&plan); err != nil || !strings.Contains(plan, "eventless_refused") ||
 		!strings.Contains(plan, "eventless_id") {
 		t.Errorf("%v, %s", err, plan)

@@ -27,7 +27,7 @@ type Call struct {
 	mu sync.Mutex
 	// claims contains, by stream, the type and body of the command that uses the derived ID in this call, or usedUp.
 	claims map[event.Address]string
-	// refusal is the error of the first command that was not accepted.
+	// refusal is the error of the first command that was refused.
 	refusal error
 	// hasCommands is true if the handler has tried to send a command, and hasDecisions if one was no repetition.
 	hasCommands, hasDecisions bool
@@ -62,7 +62,7 @@ func (c *Call) Link(command *wire.Command) {
 	command.ReadAgain = c.ReadAgain
 }
 
-// Refuse ends the call after a command was not accepted, and returns Refusal. A retry of the event sends that command
+// Refuse ends the call after a command was refused, and returns Refusal. A retry of the event sends that command
 // again, and it may then be accepted. So the handler must do nothing that depends on the rejection, such as a refund.
 func (c *Call) Refuse(err error) error {
 	c.mu.Lock()

@@ -46,7 +46,7 @@ func (h *Handler) parseAwait(call *api.Call) (*transport.Until, error) {
 }
 
 // addAwaited adds the awaited event to the response of a command. last is the outcome that ended the wait. It may
-// belong to a later command that a reactor sent. If that command was not accepted, addAwaited returns its problem.
+// belong to a later command that a reactor sent. If that command was refused, addAwaited returns its problem.
 func (h *Handler) addAwaited(
 	ctx context.Context,
 	sub submission,

@@ -63,7 +63,7 @@ func responseOf(outcome wire.Outcome, state []byte) response {
 	return response{problem: problem}
 }
 
-// stateOf renders the state after an accepted command, or the state on which an unsuccessful command was decided. The
+// stateOf renders the state after an accepted command, or the state on which a refused command was decided. The
 // result is null for callers who may send commands to the stream but may not read it.
 func (h *Handler) stateOf(ctx context.Context, t *aggregates.Type, o wire.Outcome) []byte {
 	return h.renderState(t, o, func() (any, error) { return h.service.StateOfOutcome(ctx, t, o) })
@@ -126,8 +126,8 @@ func (h *Handler) renderState(
 	return text
 }
 
-// anyUnsuccessful is the value of the "outcome" query parameter that selects all kinds except accepted.
-const anyUnsuccessful = "refused"
+// anyRefused is the value of the "outcome" query parameter that selects all kinds except accepted.
+const anyRefused = "refused"
 
 // kindNames returns the names of OutcomeKinds, in the same order.
 func kindNames() (names []string) {
@@ -145,9 +145,9 @@ func (h *Handler) ListOutcomes(call *api.Call) error {
 	// The cursor is an offset in the commands topic. The page contains the commands before that offset.
 	before := int64(math.MaxInt64)
 	var kinds []event.Kind
-	switch name := call.Params.OneOf("outcome", append(kindNames(), anyUnsuccessful)...); name {
+	switch name := call.Params.OneOf("outcome", append(kindNames(), anyRefused)...); name {
 	case "": // no filter
-	case anyUnsuccessful:
+	case anyRefused:
 		kinds = api.OutcomeKinds[1:] // all except event.Accepted
 	default:
 		i := slices.Index(kindNames(), name)
@@ -208,7 +208,7 @@ func attemptOf(outcome wire.Outcome, events []api.EventRef) api.Attempt {
 var OutcomeParams = []api.QueryParam{
 	api.ChoiceParam("outcome",
 		"Only commands with this outcome. The value refused selects all outcomes except accepted.",
-		append(kindNames(), anyUnsuccessful)...),
+		append(kindNames(), anyRefused)...),
 	api.LimitParam,
 	api.CursorParam,
 }

@@ -24,7 +24,7 @@ import (
 
 var reactors = principal.Principal{Kind: principal.Service, ID: wire.ReactorService}
 
-// An attacker who can read and write the commands topic cannot replay the record of an unsuccessful command later, even
+// An attacker who can read and write the commands topic cannot replay the record of a refused command later, even
 // after the partition has changed owners.
 func TestCopiesOfRefusedCommands(t *testing.T) {
 	l, keys := newTestEnv(t, 1), signature.Unkeyed()
@@ -33,17 +33,17 @@ func TestCopiesOfRefusedCommands(t *testing.T) {
 	p := l.publisher()
 	conflicting := command("ada", "deposit")
 	conflicting.ExpectedVersion = new(event.Version(1))
-	var unsuccessful []wire.Command
+	var refused []wire.Command
 	for _, c := range []wire.Command{command("ada", "withdraw"), conflicting} {
-		unsuccessful = append(unsuccessful, signed(t, keys, ada, time.Now(), c, amount(3)))
-		if o := l.do(p, unsuccessful[len(unsuccessful)-1], amount(3)); o.Kind == event.Accepted {
-			t.Fatalf("got %+v, want an unsuccessful outcome", o)
+		refused = append(refused, signed(t, keys, ada, time.Now(), c, amount(3)))
+		if o := l.do(p, refused[len(refused)-1], amount(3)); o.Kind == event.Accepted {
+			t.Fatalf("got %+v, want a refusal", o)
 		}
 	}
 
 	l.do(p, command("ada", "deposit"), amount(10))
 	for _, owner := range []string{"the same", "one that has restored from the log"} {
-		for _, c := range unsuccessful {
+		for _, c := range refused {
 			if o := l.do(p, c, amount(3)); o.Kind != event.Denied || o.Code != wire.CodePrincipalInvalid ||
 				o.Principal != "" {
 				t.Errorf("a copy of %s, on %s owner: got %+v, want Denied with CodePrincipalInvalid", c.Type, owner, o)
@@ -56,14 +56,14 @@ func TestCopiesOfRefusedCommands(t *testing.T) {
 		}
 	}
 
-	if o := l.do(p, signed(t, keys, ada, time.Now(), unsuccessful[0], amount(3)),
+	if o := l.do(p, signed(t, keys, ada, time.Now(), refused[0], amount(3)),
 		amount(3)); o.Kind != event.Accepted ||
 		state(t, o).Balance != 7 {
 		t.Errorf("the caller's own repeat: got %+v, want Accepted with balance 7", o)
 	}
 }
 
-// A reactor's unsuccessful command is dead-lettered, unless the aggregate itself rejected it. A successful retry
+// A reactor's refused command is dead-lettered, unless the aggregate itself rejected it. A successful retry
 // removes the dead letter.
 func TestReactorCommandsAreDeadLettered(t *testing.T) {
 	l, keys := newTestEnv(t, 1), signature.Unkeyed()

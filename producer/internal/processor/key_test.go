@@ -42,7 +42,7 @@ func TestOversizedKey(t *testing.T) {
 			ctx := l.context(15 * time.Second)
 			o, err := p.Do(ctx, command("s0", "deposit"), "account", record.JSON, amount(1))
 			if err != nil || o.Kind != event.Accepted {
-				t.Fatal("the next command was not accepted:", o.Kind, err)
+				t.Fatal("the next command was refused:", o.Kind, err)
 			}
 		})
 	}

@@ -136,11 +136,11 @@ type sender struct {
 // isOtherProgram reports whether a command was published to Kafka by a program other than the application.
 func (s *sender) isOtherProgram(cmd *wire.Command) bool { return s.isExternal || cmd.OmitsAuth }
 
-// errCopiedRecord denies a record that is a copy of a command that was not accepted. The copy might be accepted now,
+// errCopiedRecord denies a record that is a copy of a command that was refused. The copy might be accepted now,
 // because the state may have changed. That would surprise the signer, who has already received an outcome that reports
 // no effect. A signer who repeats the command signs it again, so the signature differs.
 var errCopiedRecord = errors.New(
-	"the record is a copy of a command that was not accepted; sign the command again to repeat it")
+	"the record is a copy of a command that was refused; sign the command again to repeat it")
 
 // errSignedBeforeRestore denies a record that may be a copy of a command that the former system did not accept. A
 // backup does not contain the signatures of such commands.

@@ -48,7 +48,7 @@ func TestCommandBecomesEventsAndOutcome(t *testing.T) {
 }
 
 // A caller waits for its command's outcome, but a reactor does not. So Hooks.CausedRejected is called if a reactor's
-// command is not accepted.
+// command is refused.
 func TestRejectedReactionIsReported(t *testing.T) {
 	l := newTestEnv(t, 1)
 	reported := make(chan string, 10)
@@ -95,7 +95,7 @@ func TestLoadsAreCounted(t *testing.T) {
 	}
 }
 
-// Malformed, invalid, unknown and panicking commands get an unsuccessful outcome and leave no events.
+// Malformed, invalid, unknown and panicking commands get a refusal and leave no events.
 func TestBadCommandsGetAnOutcome(t *testing.T) {
 	l := newTestEnv(t, 4)
 	l.startProcessor()
@@ -184,7 +184,7 @@ func TestRepeatGetsTheOriginalOutcome(t *testing.T) {
 	l.dir = t.TempDir()
 	l.startProcessor()
 	check("after losing the local store")
-	// A command that was not accepted is decided again.
+	// A command that was refused is decided again.
 	w := command("carol", "withdraw")
 	w.ID = "key-2"
 	if o := l.do(p, w, amount(50)); o.Kind != event.Rejected {

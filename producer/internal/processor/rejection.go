@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// causedRejection is a command that was not accepted, and that an event or another service has caused. Its outcome is
+// causedRejection is a command that was refused, and that an event or another service has caused. Its outcome is
 // in the log, but usually no caller waits for it. So it is logged and counted once it is committed.
 type causedRejection struct {
 	aggregate, code string
@@ -80,5 +80,5 @@ func (w *worker) logRejection(rejection *causedRejection, now time.Time) {
 		}
 	}
 
-	w.log.Warn("a command that an event or another service caused was not accepted", attrs...)
+	w.log.Warn("a command that an event or another service caused was refused", attrs...)
 }

@@ -190,7 +190,7 @@ func TestADenialSaysWhatToCorrect(t *testing.T) {
 type logLines chan string
 
 func (l logLines) Write(line []byte) (int, error) {
-	if strings.Contains(string(line), "was not accepted") {
+	if strings.Contains(string(line), "was refused") {
 		l <- string(line)
 	}
 

@@ -43,7 +43,7 @@ func windowKeyOf(cmd *wire.Command) store.CommandKey {
 	return commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID)
 }
 
-// signatureKey returns the key for the signature of a command that was not accepted. It cannot collide with the key of
+// signatureKey returns the key for the signature of a command that was refused. It cannot collide with the key of
 // a command, because the text that commandKeyOf hashes contains zero bytes, and a signature does not.
 func signatureKey(auth string) store.CommandKey {
 	var buf [signature.MaxHeader]byte

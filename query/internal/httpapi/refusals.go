@@ -21,7 +21,7 @@ var RefusalParams = []api.QueryParam{
 	api.CursorParam,
 }
 
-// ListRefusals is GET /v1/refusals: the commands that were not accepted, of all streams.
+// ListRefusals is GET /v1/refusals: the commands that were refused, of all streams.
 func (h *Handler) ListRefusals(call *api.Call) error {
 	aggregate := call.Params.Text("aggregate")
 	filter := readstore.RefusalFilter{
@@ -59,7 +59,7 @@ func (h *Handler) ListRefusals(call *api.Call) error {
 func refusalOf(stored *readstore.Refusal) api.Refusal {
 	refusal := api.Refusal{Outcome: stored.Kind.String(), Sender: stored.Sender}
 	refusal.Aggregate = stored.Aggregate
-	refusal.UnsuccessfulCommand = operator.UnsuccessfulCommand{
+	refusal.RefusedCommand = operator.RefusedCommand{
 		Stream:    stored.Stream,
 		CommandID: stored.CommandID,
 		Command:   stored.Command,

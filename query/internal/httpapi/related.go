@@ -31,11 +31,11 @@ func (h *Handler) ListRelated(call *api.Call) error {
 	list := api.RelatedList{Items: make([]api.Related, 0, len(events.Items)), Cursor: events.Cursor}
 	// causes maps the ID of a reactor's command to the event that caused the command.
 	causes := map[string]string{}
-	for i := range events.Unsuccessful {
-		outcome := &events.Unsuccessful[i]
-		list.Unsuccessful = append(list.Unsuccessful, api.RelatedCommand{
-			Aggregate:           outcome.Aggregate,
-			UnsuccessfulCommand: operator.UnsuccessfulCommandOf(outcome),
+	for i := range events.Refused {
+		outcome := &events.Refused[i]
+		list.Refused = append(list.Refused, api.RelatedCommand{
+			Aggregate:      outcome.Aggregate,
+			RefusedCommand: operator.RefusedCommandOf(outcome),
 		})
 	}
 

@@ -64,7 +64,7 @@ type History interface {
 		limit int,
 	) (readstore.Page[readstore.Event], error)
 	IsDeleted(ctx context.Context, aggregate string, stream event.StreamID) (bool, error)
-	UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]wire.Outcome, error)
+	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]wire.Outcome, error)
 	Followed(ctx context.Context, cause wire.Outcome, eventTypes []string) ([]wire.Outcome, error)
 	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
 }
@@ -239,8 +239,8 @@ type RelatedQuery struct {
 // RelatedPage is the result of a RelatedQuery.
 type RelatedPage struct {
 	readstore.Page[readstore.Event]
-	// Unsuccessful contains the outcomes of the commands that were not accepted. It is set only on the first page.
-	Unsuccessful []wire.Outcome
+	// Refused contains the outcomes of the commands that were refused. It is set only on the first page.
+	Refused []wire.Outcome
 }
 
 // RelatedEvents returns a page of the events with a correlation ID. It covers only the aggregate types whose whole
@@ -270,12 +270,12 @@ func (s *Service) RelatedEvents(ctx context.Context, req reads.Request, q Relate
 		return RelatedPage{Page: page}, nil
 	}
 
-	unsuccessful, err := s.cfg.History.UnsuccessfulCommands(ctx, q.Correlation, visible)
+	refused, err := s.cfg.History.RefusedCommands(ctx, q.Correlation, visible)
 	if err != nil {
 		return RelatedPage{}, err
 	}
 
-	return RelatedPage{Page: page, Unsuccessful: unsuccessful}, nil
+	return RelatedPage{Page: page, Refused: refused}, nil
 }
 
 // historyModel returns the read model of the history, limited to the aggregate types that a query reads.

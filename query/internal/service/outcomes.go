@@ -315,7 +315,7 @@ func (s *Service) Followed(ctx context.Context, cause wire.Outcome, eventTypes [
 	return s.cfg.History.Followed(ctx, cause, eventTypes)
 }
 
-// RecordedState returns the state after a recorded command, or the state in which the command was not accepted. That is
+// RecordedState returns the state after a recorded command, or the state in which the command was refused. That is
 // an earlier state of the stream, so callers other than the sender need the permission ReadHistory. The result is nil
 // without that permission, if the caller may not read the stream now, and if the state is unknown.
 func (s *Service) RecordedState(

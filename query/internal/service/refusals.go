@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
-// Refusals returns a page of the commands that were not accepted, of one aggregate type or, if its name is empty, of
+// Refusals returns a page of the commands that were refused, of one aggregate type or, if its name is empty, of
 // all types. The caller needs the permission ReadHistory for all streams of a type. A service that may choose a tenant,
 // but has chosen none, sees all tenants. Refusals sets the filter's aggregate types and tenants.
 func (s *Service) Refusals(

@@ -120,8 +120,8 @@ type traffic struct {
 	guard *guard
 	// source returns the next command. By default, it generates commands for orders.
 	source func() (wire.Command, proto.Message)
-	// unsuccessful counts the commands that were not accepted.
-	unsuccessful atomic.Int64
+	// refused counts the commands that were refused.
+	refused atomic.Int64
 
 	customers shoptest.OrderGenerator
 	orders    int           // number of orders placed so far
@@ -314,7 +314,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 	}
 	onOutcome := func(_ string, kind event.Kind, _ bool) {
 		if kind != event.Accepted {
-			t.unsuccessful.Add(1)
+			t.refused.Add(1)
 		}
 	}
 	proc, err := t.newProcessor(producerserver.ProcessorHooks{Transaction: onTransaction, Outcome: onOutcome})

@@ -4,7 +4,7 @@
 -- names, the column tenant begins with a question mark, which matches no tenant.
 ALTER TABLE eventless ADD reactor text COLLATE "C";
 
--- The commands that were not accepted. Those of deleted streams are listed without their messages.
+-- The commands that were refused. Those of deleted streams are listed without their messages.
 CREATE VIEW refusals AS
 SELECT recorded_time, coalesce('reactor:' || reactor, principal, 'anonymous') AS sender, kind, coalesce(code, '') AS code,
        CASE WHEN NOT EXISTS (SELECT FROM events d

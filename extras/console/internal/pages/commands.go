@@ -34,7 +34,6 @@ func (c *call) outcome() error {
 		sent.Data = agg.catalog.withZeros(agg.catalog.schemas[sent.Type], sent.Data)
 	}
 
-
 	return c.render("outcome", page{
 		Title:  "Command",
 		Active: agg.Plural,
@@ -55,7 +54,7 @@ type outcome struct {
 	State json.RawMessage
 	// Behind lists the read models that the request waited for, but that did not apply the command in time.
 	Behind []string
-	// These fields are set if the command was not accepted.
+	// These fields are set if the command was refused.
 	Code, Title, Detail string
 	Status              int
 	Errors              []fieldError

@@ -33,7 +33,7 @@ func linkWith(path string, filter url.Values, pairs []string) string {
 	return Root + path + "?" + params.Encode()
 }
 
-// refusals shows the commands that were not accepted.
+// refusals shows the commands that were refused.
 func (c *call) refusals() error {
 	data := &refusalsData{Filter: url.Values{}}
 	for _, name := range []string{"sender", "code", "aggregate", "stream", "from", "to", "cursor"} {

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// streamRejection is a command to a stream that was not accepted.
+// streamRejection is a command to a stream that was refused.
 type streamRejection struct {
 	CommandID, Command, Outcome, Code, Detail, Principal string
 	// Version is 0 if the stream had no events, and also if the command has failed before the stream was loaded.
@@ -22,7 +22,7 @@ type streamRejection struct {
 	Times int
 }
 
-// rejectionPage contains commands that were not accepted, the latest first.
+// rejectionPage contains commands that were refused, the latest first.
 type rejectionPage struct {
 	Items []streamRejection
 	// Cursor selects the earlier commands. It is empty if there are none.

@@ -34,7 +34,7 @@ type problem struct {
 	Detail  string
 	TraceID string
 	Errors  []fieldError
-	// These are set if a command was not accepted.
+	// These are set if a command was refused.
 	CommandID string
 	Outcome   string
 	Version   *int64

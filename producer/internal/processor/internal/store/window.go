@@ -45,7 +45,7 @@ const (
 	// AcceptedCommand is the ID of an accepted command. Only these entries count towards Window.Count, so that commands
 	// without an effect cannot shorten the window.
 	AcceptedCommand EntryKind = iota
-	// RefusedSignature is the signature of a command that was not accepted.
+	// RefusedSignature is the signature of a command that was refused.
 	RefusedSignature
 	// AcceptedSignature is the signature of a repetition, or of an accepted command that was read again.
 	AcceptedSignature
