@@ -276,7 +276,7 @@ func (c *Publish) printOutcome(env *Env, outcome, awaited wire.Outcome) error {
 			wire.ErrReleaseMismatch, outcome.CommandID)
 	}
 
-	awaitedFailed := awaited.Kind > event.Accepted // Kind is 0 without --await, and the kinds of refusal follow Accepted.
+	awaitedFailed := awaited.Kind > event.Accepted // Kind is 0 without --await, and refusals follow Accepted.
 	if outcome.Kind != event.Accepted || awaitedFailed {
 		return Failed{}
 	}
