@@ -124,6 +124,7 @@ linters:
             - github.com/cqrsflow/cqrsflow/event
             - github.com/cqrsflow/cqrsflow/internal/wire
             - github.com/cqrsflow/cqrsflow/schemas
+            - gonum.org/v1/gonum/mathext
             - google.golang.org/protobuf
         3-examples:
           files: ["${config-path}/examples/**", "${config-path}/docs/examples/depot/**", "!$test"]

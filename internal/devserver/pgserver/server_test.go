@@ -69,7 +69,7 @@ func TestURLIsStable(t *testing.T) {
 
 	t.Run("unless the name is taken", func(t *testing.T) {
 		require.NoError(t, os.Symlink(t.TempDir(), socket))
-		defer os.Remove(socket)
+		defer func() { _ = os.Remove(socket) }()
 
 		var log strings.Builder
 		s, err := Start(testContext(t), Config{DataDir: dir, Logger: slog.New(slog.NewTextHandler(&log, nil))})
