@@ -463,7 +463,7 @@ func TestPipeline(t *testing.T) {
 		"/console/": {
 			"orders has a consumer lag of 12,000 records, for another 3.0 s",
 			"purchases has 1 dead letter<", "mails is not running in any process", "1,234/s", "5.0/s",
-			"half within 4 ms, 99 % within 1.2 s", "7 rejected",
+			"half within 4 ms, 99 % within 1.2 s", "7 refused",
 			`href="/console/pipeline/purchases"`, `href="/console/queries/sales/daily"`,
 			`href="/console/lists/order"`, `data-live="2"`, "12,000 behind",
 			"billing cannot continue: the topic public.orders does not exist",
