@@ -173,6 +173,7 @@ nav:
       - concepts/architecture.md
       - concepts/outcomes.md
       - concepts/guarantees.md
+      - concepts/idempotency.md
       - concepts/ordering.md
       - concepts/consumers.md
       - concepts/failover.md
