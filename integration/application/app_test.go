@@ -525,8 +525,8 @@ func TestNewReportsMistakes(t *testing.T) {
 			Config: cqrsflow.Config{ProcessRoles: []string{"identity"}},
 		},
 		"needs accounts.Config.Issuer (or": {parts: []cqrsflow.Part{accounts.Part()}},
-		`accounts.Config.Idle is "48h0m0s"`: {
-			parts: []cqrsflow.Part{accounts.Config{Idle: 48 * time.Hour}.Part()},
+		`accounts.Config.Idle is "9000h0m0s"`: {
+			parts: []cqrsflow.Part{accounts.Config{Idle: 9000 * time.Hour}.Part()},
 		},
 		"did you mean CQRSFLOW_KAFKA_BROKERS?": {variable: "CQRSFLOW_KAFKA_BROKER"},
 		"does not have elasticsearch.Part()":   {variable: "CQRSFLOW_ELASTICSEARCH_URL"},
