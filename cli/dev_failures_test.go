@@ -26,7 +26,7 @@ func failingMemos() cqrsflow.Part {
 			return nil, errors.New("the price list is empty")
 		case "panic":
 			var prices map[string]int
-			prices[cmd.Text]++ //nolint:govet // the handler must panic
+			prices[cmd.Text]++ //nolint:govet,staticcheck // the handler must panic
 		}
 
 		return decider.Events{&hotelv1.Register{Name: cmd.Text}}, nil
