@@ -54,6 +54,24 @@ func TestACopyOfAnAcceptedCommandIsNotDeadLettered(t *testing.T) {
 	}
 }
 
+// No retry could succeed, so the command is reported like one that its aggregate has rejected.
+func TestADifferentCommandOfAReactorIsReportedWithoutADeadLetter(t *testing.T) {
+	reported := make(chan string, 1)
+	e := newCausedEnv(t, func(c *Config) {
+		c.Hooks.CausedRejected = func(_, code string) { reported <- code }
+	})
+	credit := e.caused("once:credit", "deposit")
+	credit.CausationID = "o-1/2"
+	requireNewEffect(t, e.sendAs(reactorService, credit, 5))
+
+	credit.ReadAgain = true
+	require.Equal(t, wire.CodeCommandIDReused, e.sendAs(reactorService, credit, 6).Code)
+
+	poll.Until(t, "the refusal is reported", func() bool { return len(reported) > 0 })
+	require.Equal(t, wire.CodeCommandIDReused, <-reported)
+	require.Empty(t, e.deadLetters())
+}
+
 func TestACopyInAnotherLogIsUnverified(t *testing.T) {
 	e := newCausedEnv(t, nil)
 	original := e.caused("credit", "deposit")
