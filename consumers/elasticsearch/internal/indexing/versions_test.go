@@ -5,17 +5,30 @@ package indexing_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/indexing"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
@@ -170,6 +183,67 @@ func TestUnusedIndexes(t *testing.T) {
 		server.Names()) {
 		t.Errorf("%v are left, not %v", server.Names(), want)
 	}
+}
+
+// After `dev --reset`, the versions of streams begin again, so the former index would ignore their documents.
+func TestANewDatabaseGetsNewIndexes(t *testing.T) {
+	t.Parallel()
+	former, server := open(t)
+	former.Apply(former.Event("a", 1, blue("ada")), former.Event("a", 2, blue("ada")))
+	former.Put("b", blue("bea"))
+	formerName := server.Names()[0]
+	formerDocuments := server.Documents(formerName)
+
+	s := newSide(t, pgtest.URL(t), former.Index.Client, searchtest.Sales(t),
+		listing.Options{List: []string{"customer", "total"}, Search: []string{"lines.name"}})
+	s.Put("a", blue("cleo"))
+	active(t, s.Versions)
+
+	names := slices.DeleteFunc(server.Names(), func(name string) bool { return name == formerName })
+	require.Len(t, names, 1)
+	assert.Equal(t, "a", ids(server.Documents(names[0])))
+	assert.Contains(t, server.Documents(names[0])["a"], `"customer":"cleo"`)
+	assert.Equal(t, formerDocuments, server.Documents(formerName), "it could belong to another installation")
+
+	abandoned, err := indexing.Abandoned(t.Context(), s.Store.Pool(), s.Index.Client)
+	require.NoError(t, err)
+	assert.Equal(t, []string{formerName}, abandoned)
+}
+
+// Other programs must not find the documents of a former database while the new index is being filled.
+func TestANewDatabaseRemovesTheAliasFromTheFormerIndex(t *testing.T) {
+	t.Parallel()
+	const alias, former = "cqrsflow-sales", "cqrsflow-sales-ffffffff-ffffffff"
+	updates := make(chan []byte, 1)
+	routes := http.NewServeMux()
+	routes.Handle("/", elastictest.New(t))
+	routes.HandleFunc("GET /"+alias+"-*/_alias", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{%q: {"aliases": {%q: {}, %q: {}}}}`, former, former+"-write", alias)
+	})
+	routes.HandleFunc("POST /_aliases", func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		updates <- body
+		fmt.Fprint(w, `{"acknowledged": true}`)
+	})
+	server := httptest.NewServer(routes)
+	t.Cleanup(server.Close)
+
+	url := pgtest.URL(t)
+	s := searchtest.New(t, url, searchtest.Sales(t), listing.Options{})
+	layout, err := elastic.ParseLayout(`{"mappings": {"properties": {"customer": {"type": "keyword"}}}}`)
+	require.NoError(t, err)
+	custom := &indexing.Custom{Name: "sales", Version: 1, Layout: layout}
+	index := indexing.Index{List: s.List, Client: connect(t, server.URL), Custom: custom}
+	require.NoError(t, postgres.Migrate(t.Context(), postgres.Config{URL: url}, index))
+	recorded, err := s.Store.Versions(index)
+	require.NoError(t, err)
+
+	versions := indexing.NewVersions(s.Store, recorded, index, slog.New(slog.DiscardHandler))
+	require.NoError(t, versions.Maintain(t.Context()))
+
+	require.Len(t, updates, 1)
+	assert.JSONEq(t, fmt.Sprintf(`{"actions": [{"remove": {"index": %q, "alias": %q}}]}`, former, alias),
+		string(<-updates))
 }
 
 // The index of a dropped version may contain erased personal data, so its deletion does not wait for the next interval.
