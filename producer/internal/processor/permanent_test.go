@@ -67,6 +67,34 @@ func TestAnotherTimeIsOtherContent(t *testing.T) {
 	assert.Equal(t, wire.CodeCommandIDReused, e.sendAs(reactorService, c, 5).Code)
 }
 
+// The sender chooses the effective time, so neither the recorded time nor the deduplication window may depend on it.
+func TestAnExtremeEffectiveTimeAffectsNoOtherCommand(t *testing.T) {
+	e := newCausedEnv(t, nil)
+	earliest := time.Date(1, 1, 1, 0, 0, 0, 1000, time.UTC)
+	latest := time.Date(9999, 12, 31, 23, 59, 59, 999_999_000, time.UTC)
+
+	var sent []wire.Command
+	for i, at := range []time.Time{{}, earliest, latest, {}} {
+		c := command("alice", "deposit")
+		c.ID = fmt.Sprint("deposit-", i)
+		c.Time = at
+		outcome := e.sendAs(ada, c, 5)
+		requireNewEffect(t, outcome)
+		assert.WithinDuration(t, time.Now(), outcome.RecordedTime, time.Hour)
+		sent = append(sent, c)
+	}
+
+	for range 2 { // The second processor has to read these times from the log.
+		for _, c := range sent {
+			requireRepetition(t, e.sendAs(ada, c, 5))
+		}
+
+		e.failOver()
+	}
+
+	assert.EqualValues(t, len(sent)+1, e.deposit(1).Version)
+}
+
 func TestAPermanentIDIsUsedUpOnlyByTheEventsOfItsSender(t *testing.T) {
 	e := newCausedEnv(t, nil)
 	require.Equal(t, event.Rejected, e.react("once:debit", "withdraw", 5).Kind)
