@@ -141,7 +141,8 @@ func ParseCommand(
 			// Events store times in microseconds, so the time must not become zero when it is truncated.
 			if parseErr != nil || parsed.Truncate(time.Microsecond).IsZero() || parsed.Year() < 1 ||
 				parsed.Year() > 9999 {
-				malformed(hTime, hdr.Value, "an RFC 3339 time such as 1997-01-01T00:00:00Z")
+				malformed(hTime, hdr.Value,
+					"an RFC 3339 time such as 1997-01-01T00:00:00Z, between the years 1 and 9999")
 				continue
 			}
 
