@@ -277,6 +277,10 @@ func TestDev(t *testing.T) {
 		t.Errorf("a second dev: %d, %s", code, errs)
 	}
 
+	if token := d.file().Token; strings.ContainsAny(token, "=/") {
+		t.Errorf("a browser cannot send the token %q as a subprotocol of a WebSocket", token)
+	}
+
 	documentsAreCurrent(t, d)
 	place := `{"customer":"ada","lines":[{"sku":"cd","name":"CD","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`
 	resp := d.send(http.MethodPost, "/v1/orders/o-1/place", place, d.file().Token)

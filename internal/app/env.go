@@ -72,7 +72,7 @@ func (a *App) newEnv(
 	}
 
 	keysErr := host.Secret(&settings.Principals.Keys, program.PrincipalKeysFile, "dev:")
-	tokenErr := host.Secret(&settings.Client.Token, "token", "")
+	tokenErr := host.Token(&settings.Client.Token, "token")
 	if err := errors.Join(keysErr, tokenErr); err != nil {
 		return nil, err
 	}

@@ -74,7 +74,16 @@ func (h *Host) Now() time.Time { return h.Clock.Now() }
 
 // Secret sets *value to the content of a file in the data directory. If the file does not exist, Secret creates it with
 // a random secret that begins with prefix. Secret does nothing unless the process is Local and *value is empty.
-func (h *Host) Secret(value *string, file, prefix string) (err error) {
+func (h *Host) Secret(value *string, file, prefix string) error {
+	return h.fillSecret(value, file, func(path string) (string, error) { return datadir.EnsureSecret(path, prefix) })
+}
+
+// Token is like Secret, but creates a bearer token.
+func (h *Host) Token(value *string, file string) error {
+	return h.fillSecret(value, file, datadir.EnsureToken)
+}
+
+func (h *Host) fillSecret(value *string, file string, ensure func(path string) (string, error)) (err error) {
 	if !h.Local || *value != "" {
 		return nil
 	}
@@ -83,8 +92,7 @@ func (h *Host) Secret(value *string, file, prefix string) (err error) {
 		return err
 	}
 
-	path := filepath.Join(h.Settings.General.Data, datadir.Secrets, file)
-	*value, err = datadir.EnsureSecret(path, prefix)
+	*value, err = ensure(filepath.Join(h.Settings.General.Data, datadir.Secrets, file))
 	return err
 }
 
