@@ -2,7 +2,9 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
@@ -97,11 +99,14 @@ func (a *Admin) Jobs(ctx context.Context, request jobs.ListRequest) (jobs.Page, 
 	return pager.Page(), nil
 }
 
-// Job returns a job with its history. The error wraps event.ErrNotFound if neither exists.
+// Job returns a job with its history, which remains after the consumer has been forgotten. The error wraps
+// event.ErrNotFound if neither exists.
 func (a *Admin) Job(ctx context.Context, id jobs.ID) (details jobs.Details, err error) {
 	filter := jobs.Filter{Consumer: id.Consumer(), IDs: []jobs.ID{id}}
-	if err := a.EachJob(ctx, filter, func(job jobs.Job) { details.Job = &job }); err != nil {
-		return details, err
+	listErr := a.EachJob(ctx, filter, func(job jobs.Job) { details.Job = &job })
+	isUnknownConsumer := errors.Is(listErr, event.ErrNotFound) && !slices.Contains(a.Names, id.Consumer())
+	if listErr != nil && !isUnknownConsumer {
+		return details, listErr
 	}
 
 	ledger, err := a.ledger(ctx)
@@ -120,6 +125,10 @@ func (a *Admin) Job(ctx context.Context, id jobs.ID) (details jobs.Details, err 
 
 	details.Operations = ledger.History(id)
 	if details.Job == nil && len(details.Operations) == 0 && len(details.Finished) == 0 {
+		if isUnknownConsumer {
+			return details, listErr
+		}
+
 		return details, fmt.Errorf("%w: there is no job %s now: it is done, has not been read, or was lost",
 			event.ErrNotFound, id)
 	}
