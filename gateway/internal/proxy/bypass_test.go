@@ -1,6 +1,7 @@
 package proxy_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 )
 
 // startError returns the error of a gateway with the routes. All backends except "other" are the same service.
@@ -80,6 +82,59 @@ func TestBypassOfAStricterRouteIsRefused(t *testing.T) {
 	}
 }
 
+func TestBypassesBetweenTwoRoutes(t *testing.T) {
+	// Each case has a strict route for GET, and a general route for POST. missing is the route that the error demands.
+	type side struct{ backend, path, auth string }
+	const service = `address: "http://service"`
+	admin := side{service, "/admin/users", "[admin]"}
+	for name, c := range map[string]struct {
+		strict, general side
+		missing         string
+	}{
+		"a further role":    {admin, side{service, "/{rest...}", "[admin, clerk]"}, "/admin/users"},
+		"the same role":     {admin, side{service, "/{rest...}", "[admin]"}, ""},
+		"another case":      {admin, side{service, "/Admin/{rest...}", "token"}, "/Admin/users"},
+		"another port":      {admin, side{`address: "http://service:81"`, "/{rest...}", "token"}, ""},
+		"an optional login": {side{service, "/me", "token"}, side{service, "/{page}", "optional"}, "/me"},
+		"a common variable": {
+			side{service, "/{shop}/admin", "[admin]"}, side{service, "/{id}/{page}", "token"}, "/{id}/admin",
+		},
+		"a prefix of the general route": {
+			admin, side{service + ", strip_prefix: /b", "/b/{rest...}", "token"}, "/b/admin/users",
+		},
+		"a path in the general address": {
+			admin, side{`address: "http://service/admin"`, "/{page}", "token"}, "/users",
+		},
+	} {
+		table := parse(t, fmt.Sprintf(`
+backends: {strict: {%s}, general: {%s}}
+routes: [{get: %q, backend: strict, auth: %s}, {post: %q, backend: general, auth: %s}]`,
+			c.strict.backend, c.general.backend, c.strict.path, c.strict.auth, c.general.path, c.general.auth))
+		_, err := proxy.New(proxy.Config{Table: table, Unguarded: true})
+		if c.missing == "" {
+			assert.NoError(t, err, name)
+		} else {
+			assert.ErrorContains(t, err, fmt.Sprintf("add a route with path: %q, methods: [POST]", c.missing), name)
+		}
+	}
+}
+
+func TestAnotherSpellingAvoidsNoAuditAndNoOriginCheck(t *testing.T) {
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = parse(t, `
+backends: {a: {address: "`+startBackend(t, echo)+`"}}
+routes:
+  - {get: "/open/{page}", backend: a, auth: open}
+  - {get: /open/audited, backend: a, auth: open, audit: true}
+  - {get: /open/form, backend: a, auth: open, pages: true}
+  - {get: "/hooks/{name}", backend: a, auth: public}
+  - {get: /hooks/checked, backend: a, auth: open}`)
+	})
+	for _, path := range []string{"/open/AUDITED", "/open/FORM", "/hooks/CHECKED"} {
+		assert.Equal(t, http.StatusBadRequest, f.send("GET", path, "").status, path)
+	}
+}
+
 func TestSpellingsAreCheckedAcrossTheBackendsOfAService(t *testing.T) {
 	address := startBackend(t, echo)
 	f := newFixture(t, func(c *proxy.Config) {
@@ -111,6 +166,16 @@ func TestPartWithoutARouteIsRefused(t *testing.T) {
 	for _, path := range []string{"/v1/me?a=b/c", "/v1/%6De", "/v1/{id}"} {
 		assert.NoError(t, withPart(path), path)
 	}
+}
+
+func TestOnlyPartsOfCustomRoutesNeedAConfiguredBackend(t *testing.T) {
+	custom := parse(t, `routes: [{get: /all, parts: [{name: me, get: /v1/principal}]}]`)
+	_, err := proxy.New(proxy.Config{Table: custom.Over(proxy.Defaults()), Unguarded: true})
+	assert.ErrorContains(t, err, "matches no GET route with a configured backend")
+
+	builtin := proxy.Defaults().WithComposites(compose.Route{Path: "/all", Parts: custom.Routes[0].Parts})
+	_, err = proxy.New(proxy.Config{Table: builtin, Unguarded: true})
+	assert.NoError(t, err)
 }
 
 func TestSecretHeaderMayNameAFixedUser(t *testing.T) {

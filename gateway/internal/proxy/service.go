@@ -106,7 +106,8 @@ func kindOf(segment string) int {
 
 func compareGenerality(a, b string) int { return cmp.Compare(kindOf(a), kindOf(b)) }
 
-// intersect returns the pattern of the paths that match both patterns, and whether there are such paths.
+// intersect returns the pattern of the paths that match both patterns, and whether there are such paths. It ignores
+// case, as many servers do. The result has the spelling of b, so that the router can match it with the route of b.
 func intersect(a, b []string) (common []string, overlaps bool) {
 	for i := range min(len(a), len(b)) {
 		switch {
@@ -114,9 +115,9 @@ func intersect(a, b []string) (common []string, overlaps bool) {
 			return append(common, b[i:]...), true
 		case kindOf(b[i]) == restSegment:
 			return append(common, a[i:]...), true
-		case kindOf(a[i]) == variableSegment:
+		case kindOf(a[i]) == variableSegment, strings.EqualFold(a[i], b[i]):
 			common = append(common, b[i])
-		case kindOf(b[i]) == variableSegment, strings.EqualFold(a[i], b[i]):
+		case kindOf(b[i]) == variableSegment:
 			common = append(common, a[i])
 		default:
 			return nil, false
