@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // checkConfigWith runs "config check" for settings in which DIR stands for a folder with one file.
@@ -60,4 +61,25 @@ routes:
   - {get: /b, parts: [{name: me, get: /v1/me}]}`)
 	assert.Zero(t, code, output)
 	assert.NotContains(t, output, "not checked")
+}
+
+func TestConfigCheckRefusesABackendWithAPrincipalKey(t *testing.T) {
+	keys := secret.GenerateText("k")
+	file := filepath.Join(t.TempDir(), "keys")
+	require.NoError(t, os.WriteFile(file, []byte(keys), 0o600))
+
+	code, output := checkConfigWith(t, `{gateway: {routes: DIR/x}, principal: {keys: "`+keys+`"}}`, "x",
+		`backends: {billing: {address: "http://billing", keys_file: "`+file+`"}}`)
+	assert.Equal(t, tool.ExitUsage, code)
+	assert.Contains(t, output, "keys_file of the backend billing has a key of principal.keys")
+}
+
+func TestConfigCheckFindsABypassAtABackendWithABuiltInName(t *testing.T) {
+	code, output := checkConfigWith(t, "gateway: {routes: DIR/x}", "x", `
+backends: {identity: {address: "http://service"}}
+routes:
+  - {post: "/old/{rest...}", backend: identity}
+  - {get: /old/admin, backend: identity, auth: [admin]}`)
+	assert.Equal(t, tool.ExitUsage, code)
+	assert.Contains(t, output, "callers can avoid the auth of the route /old/admin")
 }
