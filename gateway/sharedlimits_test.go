@@ -3,6 +3,7 @@ package gateway
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -12,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
@@ -49,6 +51,18 @@ func TestOnlyLoginsCountAsGuesses(t *testing.T) {
 	}
 
 	assert.Equal(t, []string{"/v1/auth/login", "/v1/auth/mfa"}, paths)
+}
+
+func TestTheReferenceRaisesTheLimitOfLogins(t *testing.T) {
+	page, err := os.ReadFile("../docs/reference/security.md")
+	require.NoError(t, err)
+	block := regexp.MustCompile("(?s)```yaml\n(limits:.*?)```").FindSubmatch(page)
+	require.NotNil(t, block, "the page has no routes file")
+	custom, err := proxy.ParseTable("routes.yaml", block[1])
+	require.NoError(t, err)
+
+	prog, _ := gatewayProcess(t, accounts.Part())
+	assert.Equal(t, []string{"accounts", "logins"}, custom.Over(routes(prog)).SharedLimits())
 }
 
 func TestASharedLimitInAFileNeedsADatabase(t *testing.T) {
