@@ -101,8 +101,8 @@ func chiSquaredSurvival(x float64) float64 {
 // Dividing the interval of the difference by the control's mean would ignore that this mean is an estimate, too. So the
 // interval is computed for the logarithm of the ratio, whose variance follows from the delta method, and it never
 // reaches −100 %. See Katz, Baptista, Azen and Pike, "Obtaining confidence intervals for the risk ratio in cohort
-// studies", Biometrics 34 (1978), method C; and for means Hedges, Gurevitch and Curtis, "The meta-analysis of response
-// ratios in experimental ecology", Ecology 80 (1999), equations 1 and 2.
+// studies", Biometrics 34 (1978); and for means Hedges, Gurevitch and Curtis, "The meta-analysis of response
+// ratios in experimental ecology", Ecology 80 (1999).
 func relativeDifference(control, candidate Sample, criticalValue float64) *Interval {
 	if !control.hasPositiveMean(criticalValue) || !candidate.hasPositiveMean(criticalValue) {
 		return nil

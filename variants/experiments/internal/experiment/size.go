@@ -39,8 +39,8 @@ const maxUnits = 1e15
 // is at least MinUnits. It returns false if the effect is too small for any experiment.
 //
 // The formula is n = (z + z_power)² · (σ₁² + σ₂²) ÷ δ², where z is the critical value of the test; see Chow, Shao and
-// Wang, Sample Size Calculations in Clinical Research, 2nd edition, sections 3.2.1 and 4.2.1. For the sequential test,
-// the result is an upper bound, because that test may also show the effect earlier.
+// Wang, Sample Size Calculations in Clinical Research, 2nd edition, 2008. For the sequential test, the result is an
+// upper bound, because that test may also show the effect earlier.
 func (e Effect) UnitsNeeded(test Test, power float64, metrics int) (units int64, isPossible bool) {
 	standardErrors := func(units int64) float64 {
 		return math.Abs(e.Difference) / math.Sqrt((e.ControlVariance+e.CandidateVariance)/float64(units))
