@@ -40,6 +40,8 @@ const (
 	lawStreams law = "streams"
 	// An upgrade or a rollback ends without an operator, and readers never go back to older data.
 	lawDeployments law = "deployments"
+	// A stream keeps its variant, whoever sends its commands.
+	lawVariants law = "variants"
 	// After the faults have ended, everything catches up, or names what an operator must do.
 	lawRecovery law = "recovery"
 )
@@ -92,6 +94,7 @@ func (r *run) checkResults(ended time.Time) error {
 		checkEffects(f, log, rejected, period{r.began, ended}, time.Now()),
 		checkRepetitions(events),
 		checkWaivers(f, log),
+		checkVariants(events, r.mayVariantHaveFailed(f)),
 		checkOutbound(log, published, f.performedAny("restore", "seek"), f.skips[bank.Outbound]),
 		checkWebhooks(log, string(deliveries), f.givenUp(bank.Webhooks)),
 		r.checkRepairs(f),

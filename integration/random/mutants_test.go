@@ -129,6 +129,16 @@ var mutants = []mutant{
 		needs: func(p plan) bool { return p.has("card", "card", "restore", "card", "card", "card") },
 	},
 	{
+		name: "a new owner forgets the variants of its streams",
+		laws: []law{lawVariants},
+		edits: []edit{{
+			file: "producer/internal/processor/internal/store/loader.go",
+			old:  "if len(assignment) > 0 &&",
+			new:  "if !MUTANT && len(assignment) > 0 &&",
+		}},
+		needs: func(p plan) bool { return p.has("transfer", "transfer", "restore", "order") && !p.has("defect") },
+	},
+	{
 		name: "a query does not wait for its position",
 		laws: []law{lawRows},
 		edits: []edit{{

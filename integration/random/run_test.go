@@ -83,6 +83,7 @@ func (r *run) performAll(p plan) error {
 
 	background.Go(r.supervise)
 	r.open()
+	r.startExperiment()
 	r.began = time.Now()
 
 	var disturbers sync.WaitGroup

@@ -19,6 +19,9 @@ func accountOptions() []decider.Option {
 		decider.Records[*bankv1.Debited](),
 		decider.Handle(credit, decider.Internal),
 		decider.Handle(adjust),
+		// Both variants decide alike, so that one model of the balances applies to all accounts.
+		decider.BaseVariant(bank.Control),
+		decider.Variant(bank.Candidate, decider.Handle(adjust)),
 		decider.Apply(func(s *bankv1.Account, e *bankv1.Debited) { s.Balance -= e.Amount }),
 		decider.Apply(func(s *bankv1.Account, e *bankv1.Credited) { s.Balance += e.Amount }),
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
 // isSecondBuild reports whether the program is built from a schema in which people have no nickname. That build adds
@@ -50,6 +51,7 @@ func main() {
 	parts := []cqrsflow.Part{
 		cqrsflow.Tenants(),
 		personaldata.Part(),
+		experiments.Part(),
 		cqrsflow.Aggregate(accounts, cqrsflow.List("balance"), listVersion),
 		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), listVersion,
 			cqrsflow.Deadline("closes_at", &bankv1.Close{})),

@@ -12,6 +12,12 @@ var Tenants = []string{"north", "south"}
 // InterestAccount is the account of each tenant that a worker credits every minute.
 const InterestAccount = "interest"
 
+// The variants of the accounts. Control is the default.
+const (
+	Control   = "control"
+	Candidate = "candidate"
+)
+
 // The names of some consumers.
 const (
 	Reactor    = "payments"
