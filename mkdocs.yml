@@ -150,7 +150,7 @@ nav:
           - runbook/README.md
           - runbook/failed-work.md
           - runbook/losses.md
-          - runbook/caused-commands-rejected.md
+          - runbook/caused-commands-refused.md
           - runbook/commands-timed-out.md
           - runbook/decider-panics.md
           - runbook/disk-full.md

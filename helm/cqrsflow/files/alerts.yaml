@@ -123,11 +123,11 @@ CqrsflowTransactionsAbort:
   severity: warning
   summary: '{{ "{{ $value | humanizePercentage }} of the transactions of {{ $labels.pod }} are aborted" }}'
   runbook: transactions-abort
-CqrsflowCausedCommandsRejected:
+CqrsflowCausedCommandsRefused:
   expr: sum by (namespace, aggregate, code) (increase(cqrsflow_caused_commands_rejected_total[15m]) > 0 or (cqrsflow_caused_commands_rejected_total unless cqrsflow_caused_commands_rejected_total offset 15m)) > 0
   severity: warning
   summary: '{{ "commands that a reactor or another service sent to {{ $labels.aggregate }} were refused: {{ $labels.code }}" }}'
-  runbook: caused-commands-rejected
+  runbook: caused-commands-refused
 # Many fast restores would hide a slow one in the average. The quantile is the upper bound of the slowest one's bucket.
 CqrsflowRestoresSlow:
   expr: sum by (namespace, aggregate) (increase(cqrsflow_restore_seconds_sum[30m])) / sum by (namespace, aggregate) (increase(cqrsflow_restore_seconds_count[30m])) > 60 or histogram_quantile(1, sum by (namespace, aggregate, le) (increase(cqrsflow_restore_seconds_bucket[30m]))) > 82
