@@ -184,8 +184,9 @@ type ProcessorConfig struct {
 	// DedupAge is the age at which a command may leave the deduplication window, even if the window has fewer than
 	// DedupCount commands. The command can stay twice as long, or longer in an idle partition. The default is 24 h.
 	DedupAge time.Duration `key:"processor.dedup_age"`
-	// SnapshotEvents is the number of events in a partition that triggers a snapshot round, which writes the changed
-	// states to the snapshots topic. A round also starts after ten minutes. The default is 100,000.
+	// SnapshotEvents is the number of events in a partition, over all its streams, after which the changed states are
+	// written to the snapshots topic. That also happens after ten minutes. It does not affect the snapshots in the
+	// processor's local store. The default is 100,000.
 	SnapshotEvents int `key:"processor.snapshot_events"`
 	// Reject lists commands to reject without deciding them, because the aggregate loops or crashes on them. Each entry
 	// is a position ("order/3@17"), a stream ("order/o-1") or a command type ("order.v1.PayOrder").

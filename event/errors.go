@@ -36,8 +36,8 @@ type FieldError struct {
 	Message string `json:"message"`
 }
 
-// Rejection is the error that a command handler returns when a business rule forbids a command. The outcome passes it
-// on to the client. Create it with [Reject].
+// Rejection is the error of a refused command. A command handler creates it with [Reject] if a business rule forbids
+// the command. Clients return it for the other refusals, too: a version conflict, and a denied or invalid command.
 type Rejection struct {
 	// Code is a stable identifier in snake_case for programs, such as "order_already_shipped".
 	Code string

@@ -105,7 +105,7 @@ func (s *Scenario[S]) extend(events []proto.Message) {
 // [Scenario.WhenCommand] to set them.
 //
 // As in production, a command that violates the validation rules of its schema does not reach its handler. It is
-// rejected with the code "invalid_command".
+// refused with the code "invalid_command".
 func (s *Scenario[S]) When(body proto.Message) *Decision[S] {
 	s.t.Helper()
 	return s.WhenCommand(Command{CommandInfo: defaultCommand, Body: body})
@@ -193,7 +193,8 @@ func (d *Decision[S]) ThenNothing() {
 	d.Then()
 }
 
-// ThenRejected checks that the command was rejected with the given code and a non-empty message.
+// ThenRejected checks that the command was refused with the given code and a non-empty message. Besides a rejection by
+// the handler, that includes a violation of the command's schema, which has the code "invalid_command".
 func (d *Decision[S]) ThenRejected(code string) {
 	d.scenario.t.Helper()
 	checkRejected(d.scenario.t, d.err, len(d.events), code)

@@ -402,7 +402,8 @@ func (o *Outcome) Then(want ...Events) *Streams {
 	return next
 }
 
-// ThenRejected checks that the command was rejected with the given code and a non-empty message. It returns the
+// ThenRejected checks that the command was refused with the given code and a non-empty message. Besides a rejection by
+// a handler, that includes the refusals by cqrsflow itself, such as "invalid_command" and "not_unique". It returns the
 // unchanged scenario.
 func (o *Outcome) ThenRejected(code string) *Streams {
 	o.streams.t.Helper()

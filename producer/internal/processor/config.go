@@ -59,7 +59,8 @@ type Config struct {
 	// addition, each store that has been busy uses 16 MiB for data that is not on disk yet, and up to 32 MiB while its
 	// background writes are behind. Default 64 MiB.
 	StoreCacheBytes int64
-	// SnapshotEvents is the number of events after which a stream gets a local snapshot, at least 1. Default 100.
+	// SnapshotEvents is the number of events of one stream after which it gets a snapshot in the local store, at least
+	// 1. Default 100. The setting processor.snapshot_events concerns the snapshots topic, and sets RoundEvents instead.
 	SnapshotEvents int
 	// InlineBytes is the size of the largest encoded state that the local store keeps inline, in the same entry as the
 	// stream's metadata. Such a state is rewritten with every change. For a larger state, the store keeps events and
