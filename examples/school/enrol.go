@@ -6,7 +6,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 )
 
-// Students are the subjects of enrolments: POST /v1/students/{id}/enrol.
+// Students are the targets of enrolments: POST /v1/students/{id}/enrol.
 var Students = students.With(
 	decider.Transaction(enrol, decider.Example(`{"course": "go"}`)), decider.Transaction(withdraw))
 

@@ -18,7 +18,7 @@ var wallets = decider.New[*schoolv1.Wallet]("wallet", boundary, decider.OwnedByI
 	decider.Apply(func(s *schoolv1.Wallet, e *schoolv1.Debited) { s.Balance -= e.Amount }),
 	decider.Apply(func(s *schoolv1.Wallet, e *schoolv1.Credited) { s.Balance += e.Amount }))
 
-// Wallets are the subjects of transfers, exchanges and payments: POST /v1/wallets/{id}/transfer.
+// Wallets are the targets of transfers, exchanges and payments: POST /v1/wallets/{id}/transfer.
 var Wallets = wallets.With(
 	decider.Transaction(transfer), decider.Transaction(exchange), decider.Transaction(receivePayment))
 

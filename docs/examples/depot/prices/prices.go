@@ -39,6 +39,6 @@ var Query = query.Spec[map[string]int]{
 	},
 }
 
-// Policy lets everybody read the prices, with or without a login.
+// Policy lets everybody read the prices, with or without credentials.
 var Policy = cqrsflow.Policies(`@id("public-prices")
 permit (principal, action == Action::"prices.read", resource);`)

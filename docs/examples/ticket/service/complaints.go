@@ -21,7 +21,7 @@ func complaints(app *cqrsflow.App) http.HandlerFunc {
 	}
 
 	return func(w http.ResponseWriter, r *http.Request) {
-		who, err := login(r)
+		who, err := authenticate(r)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return

@@ -1,4 +1,4 @@
-// Command service is an application with a custom router and login that uses cqrsflow for its tickets.
+// Command service is an application with its own router and authentication that uses cqrsflow for its tickets.
 package main
 
 import (
@@ -20,7 +20,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login},
+	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: authenticate},
 		cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer"), cqrsflow.Search("subject")),
 		cqrsflow.Policies(ticket.Policies), // users see and change only their own tickets
 		console.Part(), embedded.Part())    // Kafka and PostgreSQL, until Config names your own
@@ -37,8 +37,8 @@ func main() {
 	}
 }
 
-// login is a STUB: it accepts any name, and checks no password. Put your own login here.
-func login(r *http.Request) (principal.Principal, error) {
+// authenticate is a stub that accepts any name and checks no password. Replace it with your own authentication.
+func authenticate(r *http.Request) (principal.Principal, error) {
 	name, _, ok := r.BasicAuth()
 	if !ok {
 		return principal.Principal{}, errors.New("not logged in")

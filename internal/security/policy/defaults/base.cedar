@@ -8,7 +8,8 @@ permit (principal in Role::"admin", action, resource);
 permit (principal in Role::"auditor", action in Action::"queries", resource)
 unless { resource == ReadModel::"users" };
 
-// Only admins and services may set the time of a command to anything other than the current time.
+// A command is "backdated" if its sender sets the effective time of its events, whether in the past or in the future.
+// Only admins and services may send such a command, even if another policy permits it.
 @id("backdating")
 forbid (principal, action in Action::"commands", resource)
 when { context.backdated }
