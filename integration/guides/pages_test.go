@@ -156,37 +156,65 @@ func containsExcerpt(text, excerpt string) bool {
 	return true
 }
 
-// checkExcerpt checks that a file below dir contains the code of a block.
-func checkExcerpt(t *testing.T, dir string, b block) {
+// checkExcerpt checks that a file below one of the directories contains the code of a block.
+func checkExcerpt(t *testing.T, b block, dirs ...string) {
 	t.Helper()
 
 	found := false
-	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if filepath.Ext(path) == "."+b.language && containsExcerpt(readFile(t, path), b.text) {
-			found = true
+	for _, dir := range dirs {
+		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+			if filepath.Ext(path) == "."+b.language && containsExcerpt(readFile(t, path), b.text) {
+				found = true
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 
 	if !found {
-		t.Errorf("no file in %s contains this code:\n%s", dir, b.text)
+		t.Errorf("no file in %s contains this code:\n%s", strings.Join(dirs, " or "), b.text)
 	}
 }
 
-// The guides quote docs/examples/ticket, which other tests compile and run.
-func TestGuidesQuoteTheExample(t *testing.T) {
-	for _, guide := range []string{"lists", "projections", "sagas", "deadlines", "subscribers"} {
+// The guides quote the examples and the code of the tutorial, which other tests compile and run.
+func TestGuidesQuoteTheExamples(t *testing.T) {
+	const ticket, school = "../../docs/examples/ticket", "../../examples/school"
+	boxOffice := writeTutorialModule(t)
+
+	for guide, dirs := range map[string][]string{
+		"lists":        {ticket},
+		"projections":  {ticket},
+		"sagas":        {ticket},
+		"deadlines":    {ticket},
+		"subscribers":  {ticket, boxOffice},
+		"transactions": {school, boxOffice},
+	} {
 		t.Run(guide, func(t *testing.T) {
 			for _, b := range readBlocks(t, "guides/"+guide+".md") {
 				if b.isSource() {
-					checkExcerpt(t, "../../docs/examples/ticket", b)
+					checkExcerpt(t, b, dirs...)
 				}
 			}
 		})
 	}
+}
+
+// writeTutorialModule returns a new directory with the files that a reader has at the end of the tutorial.
+func writeTutorialModule(t *testing.T) string {
+	t.Helper()
+
+	dir := copyTemplates(t, "boxoffice")
+	for _, page := range tutorial {
+		for _, b := range readBlocks(t, page) {
+			if b.action != "" {
+				edit(t, dir, b)
+			}
+		}
+	}
+
+	return dir
 }
 
 // The excerpts and the diffs of the pages match the templates of init and the earlier pages. Unlike TestFollowTutorial,
@@ -201,7 +229,7 @@ func TestChaptersMatchTheTemplates(t *testing.T) {
 					case b.action != "":
 						edit(t, dir, b)
 					case b.isSource():
-						checkExcerpt(t, dir, b)
+						checkExcerpt(t, b, dir)
 					}
 				}
 			})

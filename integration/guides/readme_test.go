@@ -31,7 +31,7 @@ func TestFollowReadme(t *testing.T) {
 	for _, b := range afterDiagram {
 		switch {
 		case b.isSource():
-			checkExcerpt(t, "../../"+example, b)
+			checkExcerpt(t, b, "../../"+example)
 		case strings.HasPrefix(b.text, "go run ./cmd/cqrsflow dev"): // TestDev starts the shop.
 		case b.text == "go run -C "+example+" . dev\n":
 			terminal.startDev(t, "")

@@ -33,6 +33,7 @@ var parts = []cqrsflow.Part{
 	cqrsflow.Aggregate(device.Serial),
 	cqrsflow.ProtoFiles(device.Schema),
 	reactor.Part(desk.Serials),
+	reactor.Part(desk.Setup),
 	subscriber.Part(desk.Surveys),
 	cqrsflow.Policies(desk.Policies),
 	accounts.Part(), gateway.Part(), console.Part(), embedded.Part(),

@@ -1,11 +1,13 @@
 package desk_test
 
 import (
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection/projectiontest"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 
 	"example.com/shop/desk"
 	devicev1 "example.com/shop/device/v1"
@@ -36,5 +38,18 @@ func TestReactors(t *testing.T) {
 	got := desk.Replacements.Causes("t-2", &ticketv1.Opened{Replaces: "t-1"})
 	if len(got) != 1 || got[0].Stream != "t-1" || !proto.Equal(got[0].Body, &ticketv1.Close{}) {
 		t.Errorf("the replacement causes %v", got)
+	}
+}
+
+func TestSetupOpensATicketForEachTask(t *testing.T) {
+	want := []reactor.Caused{
+		{Stream: "label-d-1", Body: &ticketv1.Open{Subject: "Please label d-1", Customer: "office"}},
+		{Stream: "install-d-1", Body: &ticketv1.Open{Subject: "Please install d-1", Customer: "office"}},
+	}
+
+	got := desk.Setup.Causes("XJ-900", &devicev1.Claimed{Device: "d-1"})
+	isSame := func(a, b reactor.Caused) bool { return a.Stream == b.Stream && proto.Equal(a.Body, b.Body) }
+	if !slices.EqualFunc(got, want, isSame) {
+		t.Errorf("a claimed serial number causes %v, want %v", got, want)
 	}
 }
