@@ -21,7 +21,7 @@ type processorMetrics struct {
 	loadedStreams       *prometheus.CounterVec
 	restoreSeconds      *prometheus.HistogramVec
 	restoredEvents      *prometheus.CounterVec
-	causedRejections    *prometheus.CounterVec
+	causedRefusals      *prometheus.CounterVec
 	panics              *prometheus.CounterVec
 	variants            *prometheus.CounterVec
 	denials             *prometheus.CounterVec
@@ -48,7 +48,7 @@ func newProcessorMetrics(repairs *prometheus.CounterVec) *processorMetrics {
 			prometheus.ExponentialBuckets(0.01, 2, 16), "aggregate"),
 		restoredEvents: metrics.NewCounter("cqrsflow_restored_events_total",
 			"Events read to restore partitions.", "aggregate"),
-		causedRejections: metrics.NewCounter("cqrsflow_caused_commands_rejected_total",
+		causedRefusals: metrics.NewCounter("cqrsflow_caused_commands_refused_total",
 			"Commands that were refused and that have a causation ID, as those of reactors do, or a service key.",
 			"aggregate", "code"),
 		panics: metrics.NewCounter("cqrsflow_decider_panics_total",
@@ -66,7 +66,7 @@ func newProcessorMetrics(repairs *prometheus.CounterVec) *processorMetrics {
 func (m *processorMetrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.outcomes, m.transactionSeconds, m.transactionCommands, m.loadedStreams, m.restoreSeconds,
-		m.restoredEvents, m.causedRejections, m.panics, m.variants, m.denials,
+		m.restoredEvents, m.causedRefusals, m.panics, m.variants, m.denials,
 	}
 }
 
@@ -94,11 +94,11 @@ func (m *processorMetrics) hooks(aggregateNames []string) processor.Hooks {
 			m.restoreSeconds.WithLabelValues(aggregate).Observe(took.Seconds())
 			m.restoredEvents.WithLabelValues(aggregate).Add(float64(events))
 		},
-		CausedRejected: func(aggregate, code string) { m.causedRejections.WithLabelValues(aggregate, code).Inc() },
-		Variant:        func(aggregate, result string) { m.variants.WithLabelValues(aggregate, result).Inc() },
-		Denied:         func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
-		Repaired:       func(aggregate string) { m.repairs.WithLabelValues(aggregate).Inc() },
-		Panicked:       func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
+		CausedRefused: func(aggregate, code string) { m.causedRefusals.WithLabelValues(aggregate, code).Inc() },
+		Variant:       func(aggregate, result string) { m.variants.WithLabelValues(aggregate, result).Inc() },
+		Denied:        func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
+		Repaired:      func(aggregate string) { m.repairs.WithLabelValues(aggregate).Inc() },
+		Panicked:      func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
 	}
 }
 

@@ -33,7 +33,7 @@ func (s Senders) ForService(name string) Sender {
 
 // Sender prepares commands (see cqrsflow.Prepare), signs them as one principal, and publishes them.
 //
-// A command that is rejected while it is prepared is not published. It gets an outcome of the kind event.Invalid,
+// A command that is refused while it is prepared is not published. It gets an outcome of the kind event.Invalid,
 // which is not in the log.
 type Sender struct {
 	publisher PublisherFunc
@@ -43,7 +43,7 @@ type Sender struct {
 	sender principal.Principal
 }
 
-// Publish is like Publisher.Publish. If the command is rejected while it is prepared, the error is an
+// Publish is like Publisher.Publish. If the command is refused while it is prepared, the error is an
 // *event.Rejection.
 func (s Sender) Publish(
 	ctx context.Context,

@@ -124,7 +124,7 @@ CqrsflowTransactionsAbort:
   summary: '{{ "{{ $value | humanizePercentage }} of the transactions of {{ $labels.pod }} are aborted" }}'
   runbook: transactions-abort
 CqrsflowCausedCommandsRefused:
-  expr: sum by (namespace, aggregate, code) (increase(cqrsflow_caused_commands_rejected_total[15m]) > 0 or (cqrsflow_caused_commands_rejected_total unless cqrsflow_caused_commands_rejected_total offset 15m)) > 0
+  expr: sum by (namespace, aggregate, code) (increase(cqrsflow_caused_commands_refused_total[15m]) > 0 or (cqrsflow_caused_commands_refused_total unless cqrsflow_caused_commands_refused_total offset 15m)) > 0
   severity: warning
   summary: '{{ "commands that a reactor or another service sent to {{ $labels.aggregate }} were refused: {{ $labels.code }}" }}'
   runbook: caused-commands-refused

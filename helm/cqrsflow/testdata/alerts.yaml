@@ -7,7 +7,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'cqrsflow_decider_panics_total{namespace="n",pod="c-0",aggregate="order"}', values: '_x20 1x100'}
-      - {series: 'cqrsflow_caused_commands_rejected_total{namespace="n",pod="c-0",aggregate="customer",code="closed"}', values: '_x20 1x100'}
+      - {series: 'cqrsflow_caused_commands_refused_total{namespace="n",pod="c-0",aggregate="customer",code="closed"}', values: '_x20 1x100'}
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 11m, exp_samples: [{labels: '{alertname="CqrsflowDeciderPanics"}', value: 1}, {labels: '{alertname="CqrsflowCausedCommandsRefused"}', value: 1}]}
       - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 40m}
@@ -38,7 +38,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'cqrsflow_decider_panics_total{namespace="n",pod="c-0",aggregate="order"}', values: '1x60 2x60'}
-      - {series: 'cqrsflow_caused_commands_rejected_total{namespace="n",pod="c-0",aggregate="customer",code="closed"}', values: '1x60 2x60'}
+      - {series: 'cqrsflow_caused_commands_refused_total{namespace="n",pod="c-0",aggregate="customer",code="closed"}', values: '1x60 2x60'}
     promql_expr_test:
       - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 29m}
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 35m, exp_samples: [{labels: '{alertname="CqrsflowDeciderPanics"}', value: 1}, {labels: '{alertname="CqrsflowCausedCommandsRefused"}', value: 1}]}

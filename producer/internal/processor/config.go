@@ -153,9 +153,9 @@ type Hooks struct {
 	Loaded func(aggregate string, cached, read int)
 	// Restored is called when a partition begins to serve, with the number of its events and how long restoring took.
 	Restored func(aggregate string, partition int32, events int64, took time.Duration)
-	// CausedRejected is called when a command with a causation ID, or from another program, was refused. Usually
+	// CausedRefused is called when a command with a causation ID, or from another program, was refused. Usually
 	// no caller waits for the outcome of such a command. The command is also logged.
-	CausedRejected func(aggregate, code string)
+	CausedRefused func(aggregate, code string)
 	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
 	Denied func(Denial)
 	// Variant is called when a command with an assignment, from its header or its stream, is decided. The result is

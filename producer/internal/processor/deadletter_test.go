@@ -58,7 +58,7 @@ func TestACopyOfAnAcceptedCommandIsNotDeadLettered(t *testing.T) {
 func TestADifferentCommandOfAReactorIsReportedWithoutADeadLetter(t *testing.T) {
 	reported := make(chan string, 1)
 	e := newCausedEnv(t, func(c *Config) {
-		c.Hooks.CausedRejected = func(_, code string) { reported <- code }
+		c.Hooks.CausedRefused = func(_, code string) { reported <- code }
 	})
 	credit := e.caused("once:credit", "deposit")
 	credit.CausationID = "o-1/2"

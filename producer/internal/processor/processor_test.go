@@ -47,13 +47,13 @@ func TestCommandBecomesEventsAndOutcome(t *testing.T) {
 	}
 }
 
-// A caller waits for its command's outcome, but a reactor does not. So Hooks.CausedRejected is called if a reactor's
+// A caller waits for its command's outcome, but a reactor does not. So Hooks.CausedRefused is called if a reactor's
 // command is refused.
 func TestRejectedReactionIsReported(t *testing.T) {
 	l := newTestEnv(t, 1)
 	reported := make(chan string, 10)
 	l.startProcessor(func(c *Config) {
-		c.Hooks.CausedRejected = func(aggregate, code string) { reported <- aggregate + " " + code }
+		c.Hooks.CausedRefused = func(aggregate, code string) { reported <- aggregate + " " + code }
 	})
 	p := l.publisher()
 	l.do(p, command("alice", "withdraw"), amount(7))

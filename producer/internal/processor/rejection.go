@@ -56,11 +56,11 @@ func causedRejectionOf(
 	}, true
 }
 
-// reportCausedRejections logs each rejection, and calls Hooks.CausedRejected for it.
+// reportCausedRejections logs each rejection, and calls Hooks.CausedRefused for it.
 func (w *worker) reportCausedRejections(rejections []causedRejection) {
 	for i := range rejections {
 		w.logRejection(&rejections[i], time.Now())
-		if hook := w.p.cfg.Hooks.CausedRejected; hook != nil {
+		if hook := w.p.cfg.Hooks.CausedRefused; hook != nil {
 			hook(rejections[i].aggregate, rejections[i].code)
 		}
 	}

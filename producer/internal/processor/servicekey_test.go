@@ -33,7 +33,7 @@ func TestServiceKeys(t *testing.T) {
 	authorizer := &fakeAuthorizer{decide: allowAll}
 	reported := make(chan string, 10)
 	l.startProcessor(func(c *Config) {
-		c.Hooks.CausedRejected = func(_, code string) { reported <- code }
+		c.Hooks.CausedRefused = func(_, code string) { reported <- code }
 		c.Principals = system
 		c.Services = services
 		c.Authorize = authorizer

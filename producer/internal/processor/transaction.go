@@ -38,9 +38,9 @@ type transaction struct {
 	// touched are the partitions whose commands the transaction has begun to decide.
 	touched []*ownedPartition
 	// The following fields are reported after the commit.
-	outcomes         []outcomeSummary
-	causedRejections []causedRejection
-	denials          []Denial
+	outcomes       []outcomeSummary
+	causedRefusals []causedRejection
+	denials        []Denial
 }
 
 // outcomeSummary contains the arguments for Hooks.Outcome.
@@ -197,7 +197,7 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 		scratch := &w.handler.scratch
 		isPersonal := owned.part.typ.Personal
 		if rejection, ok := causedRejectionOf(&scratch.command, &scratch.sender, &outcome, isPersonal); ok {
-			t.causedRejections = append(t.causedRejections, rejection)
+			t.causedRefusals = append(t.causedRefusals, rejection)
 		}
 		if outcome.Kind == event.Denied {
 			t.denials = append(t.denials, w.handler.scratch.denial)
@@ -228,7 +228,7 @@ func (t *transaction) afterCommit(sessionCtx context.Context) {
 		}
 	}
 
-	w.reportCausedRejections(t.causedRejections)
+	w.reportCausedRejections(t.causedRefusals)
 	w.reportDenials(t.denials)
 }
 
