@@ -63,11 +63,12 @@ type Denial struct {
 	Stream    event.StreamID
 	Command   string
 	CommandID string
-	// Code is CodePermissionDenied, CodePrincipalInvalid or CodePrincipalExpired.
+	// Code is CodePermissionDenied, CodePoliciesDiffer, CodePrincipalInvalid or CodePrincipalExpired.
 	Code string
 	// Policy is the policy that decided. If no policy was asked, it is empty, and Reason explains the denial.
 	Policy, Reason string
-	// Advice tells a program that publishes to Kafka what to correct. It is empty for other senders.
+	// Advice tells a program that publishes to Kafka what to correct, or, for CodePoliciesDiffer, the operator.
+	// Otherwise, it is empty.
 	Advice string
 	// Partition and Offset are the command's position in its topic.
 	Partition int32
@@ -302,8 +303,15 @@ func (h *commandHandler) setDenial(cmd *wire.Command, outcome *wire.Outcome) {
 		outcome.Code = wire.CodePoliciesDiffer
 		outcome.Message += "; the sending process has other policies than the processor, so repeat the command " +
 			"when both have the same"
+		denial.Code = wire.CodePoliciesDiffer
+		denial.Advice = differentPoliciesAdvice
 	}
 }
+
+// differentPoliciesAdvice is for the operator, so it is logged, but is not part of the outcome.
+const differentPoliciesAdvice = "the sending process has other policies, so it is told to repeat the command; " +
+	"if that outlasts a deployment, give all processes the same release, the same files in policy.dir and the same " +
+	"policy.anonymous_roles, and search their logs for policies that cannot be used"
 
 // setOwnRepetition sets the outcome of a retry without the state. It reveals only what the command did to its target.
 func setOwnRepetition(outcome *wire.Outcome, previous *store.Accepted) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -156,6 +157,30 @@ func TestDeniedLeavesNoEvent(t *testing.T) {
 	if len(reported) > 0 {
 		t.Errorf("the denial was reported more than once: %+v", <-reported)
 	}
+}
+
+// Callers only see that they should repeat the command, so the log must explain a difference that lasts.
+func TestDifferentPoliciesAreLogged(t *testing.T) {
+	l := newTestEnv(t, 1)
+	reported := make(chan Denial, 1)
+	var log bytes.Buffer
+	_, stop := l.startProcessor(func(c *Config) {
+		c.Authorize = &fakeAuthorizer{decide: denyAll}
+		c.PoliciesChecksum = func() string { return "own" }
+		c.Hooks.Denied = func(d Denial) { reported <- d }
+		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	})
+	deposit := command("alice", "deposit")
+	deposit.Policies = "other"
+
+	outcome := l.do(l.publisher(), deposit, amount(5))
+	denial := <-reported
+	stop()
+
+	require.Equal(t, wire.CodePoliciesDiffer, denial.Code)
+	require.Contains(t, log.String(), "code=policies_differ")
+	require.Contains(t, log.String(), "policy.dir")
+	require.NotContains(t, outcome.Message, "policy.dir")
 }
 
 // The order of the steps: permission is not checked for commands that cannot be read, and a denied caller learns
