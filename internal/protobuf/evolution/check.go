@@ -136,10 +136,10 @@ func (h History) checkSchemas(
 	return nil
 }
 
-// lowerVersionFormat is the warning after a rollback to a lower version. Lists do not switch back to their earlier
-// version automatically, because old and new processes would undo each other's switch during a rolling update.
-const lowerVersionFormat = "the aggregate %s has %s %d, but a release with %d has run; if its list was rebuilt, the " +
-	"list and its deadlines stand still, unless you have run `cqrsflow migrate` with this release"
+// lowerVersionFormat is the warning after a rollback to a lower version. Every start logs it, also long after the
+// rollback has succeeded, so it requests no action. A list that still needs `cqrsflow migrate` reports that itself.
+const lowerVersionFormat = "the aggregate %s has %s %d, but a release with %d has run; that is expected after a " +
+	"rollback, until a release has that number or a higher one"
 
 // lowerVersion is a version of the program that is lower than that of a recorded release.
 type lowerVersion struct {

@@ -289,6 +289,7 @@ func TestListVersions(t *testing.T) {
 		warnings := s.requireStarts(withView("balance", 1))
 		require.Len(t, warnings, 1)
 		require.Contains(t, warnings[0].Detail, "cqrsflow.ListVersion 1, but a release with 2")
+		require.NotContains(t, warnings[0].Detail, "migrate", "the check cannot know whether the list needs it")
 		s.requireRejected(withView("sum", 2), "raise cqrsflow.ListVersion")
 	})
 }
