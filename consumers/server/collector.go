@@ -71,7 +71,8 @@ func (c consumerCollector) Collect(out chan<- prometheus.Metric) {
 }
 
 func collectReport(out chan<- prometheus.Metric, report admin.Report, labels []string) {
-	out <- metrics.Gauge(failingDesc, metrics.NumberOf(report.AnyProblem() != ""), labels...)
+	isFailing := report.AnyProblem() != "" || report.HasAbandonedVersion
+	out <- metrics.Gauge(failingDesc, metrics.NumberOf(isFailing), labels...)
 	out <- metrics.Gauge(deadLettersDesc, float64(report.DeadLetters), labels...)
 	out <- metrics.Gauge(waitingDesc, float64(report.Waiting), labels...)
 	out <- metrics.Gauge(foreignRecordsDesc, float64(report.Foreign), labels...)

@@ -163,6 +163,9 @@ func (a *attempt) whyBehind(
 			return "has rows from before the log lost data, which no erasure reaches; rebuild it"
 		case hasPassed(projection, checkpoints, lastOffsets):
 			continue
+		case version.State == operator.VersionBuilding && version.SchemaVersion != projection.SchemaVersion:
+			return "has a version of another release that has not reached the erasure; deploy that release, or run " +
+				"`cqrsflow projection cancel " + projection.Name() + "`"
 		case version.State == operator.VersionBuilding:
 			return "is being rebuilt, and its new version has not reached the erasure"
 		default:

@@ -41,6 +41,9 @@ type Report struct {
 	Problem string
 	// RebuildProblem is the reason why the version that is being built does not become active, or "".
 	RebuildProblem string
+	// HasAbandonedVersion is true if another release has requested a version that no process updates. It is not a
+	// RebuildProblem, which would be published, because Consumer.Status finds and explains such a version by itself.
+	HasAbandonedVersion bool
 	// DeadLetters and Waiting count the jobs in these states.
 	DeadLetters, Waiting int
 	// FailingKeys contains the oldest failing keys of each partition of a subscriber.

@@ -254,7 +254,7 @@ func (s *Versioned) Report() Report {
 		return Report{}
 	}
 
-	report := Report{Ordered: s.Runner.Ordered}
+	report := Report{Ordered: s.Runner.Ordered, HasAbandonedVersion: s.Driver.HasAbandonedVersion()}
 	report.Problem, report.RebuildProblem = s.Driver.Problems()
 	for version, running := range s.Driver.Runners() {
 		for _, status := range running.Status().Partitions {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -46,21 +47,35 @@ func (v *Versions) retryNewDeadLetters(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
+// isPassedByActive is the condition for a row l of the table dead_letters whose record the active version has
+// processed. The active version may still fail at any other record.
+const isPassedByActive = `EXISTS (SELECT FROM {meta}.checkpoints c JOIN {meta}.consumers p USING (consumer)
+	WHERE (c.consumer, c.version, c.aggregate, c.source, c.partition) =
+		(l.consumer, p.active_version, l.aggregate, l.source, l.partition) AND c.next_offset > l."offset")`
+
 // CheckDeadLetters implements rebuild.Store.
 func (v *Versions) CheckDeadLetters(ctx context.Context) error {
-	const sql = `SELECT count(*), coalesce(min(l.stream || ': ' || l.reason) FILTER (WHERE NOT l.retry), '')
+	const sql = `SELECT count(*), coalesce(min(l.stream || ': ' || l.reason) FILTER (WHERE NOT l.retry), ''),
+			coalesce(bool_or(NOT l.retry AND ` + isPassedByActive + `), false)
 		FROM {meta}.dead_letters l WHERE ` + isNewDeadLetter
 	var count int
 	var example string
-	err := v.store.pool.QueryRow(ctx, sql, v.model.Name()).Scan(&count, &example)
-	switch {
-	case err != nil || count == 0:
+	var isAnyPassed bool
+	err := v.store.pool.QueryRow(ctx, sql, v.model.Name()).Scan(&count, &example, &isAnyPassed)
+	if err != nil || count == 0 {
 		return v.wrapError("count the new dead letters", err)
-	case example == "":
-		return fmt.Errorf("%w: dead letters are being retried", event.ErrUnavailable)
-	default:
-		return fmt.Errorf("its new version has dead letters that the active version lacks (%d), such as %s\n"+
-			"Correct the read model, and repeat `cqrsflow migrate`, which retries them. To skip these events instead, "+
-			"find them with `cqrsflow jobs list --consumer %s`, and drop them", count, example, v.model.Name())
 	}
+	if example == "" {
+		return fmt.Errorf("%w: dead letters are being retried", event.ErrUnavailable)
+	}
+
+	err = fmt.Errorf("its new version has dead letters that the active version lacks (%d), such as %s\n"+
+		"Correct the read model, and repeat `cqrsflow migrate`, which retries them. To skip these events instead, "+
+		"find them with `cqrsflow jobs list --consumer %s`, and drop them", count, example, v.model.Name())
+	if isAnyPassed {
+		return err
+	}
+
+	return fmt.Errorf("%w\nHowever, %w. If it would fail at them, too, just repeat `cqrsflow migrate` when it has "+
+		"caught up", err, rebuild.ErrActiveIsBehind)
 }

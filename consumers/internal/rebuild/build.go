@@ -121,6 +121,8 @@ type builder struct {
 	// viewsError is the result of the last Store.CheckViews, at viewsCheckedAt.
 	viewsError     error
 	viewsCheckedAt time.Time
+	// activeBehindSince is the time since which Store.CheckDeadLetters has returned ErrActiveIsBehind, or zero.
+	activeBehindSince time.Time
 
 	hasLoggedPause bool
 	lastWait       string
@@ -284,7 +286,26 @@ func (b *builder) checkFailures(ctx context.Context, running *versionRunner) err
 		return nil
 	}
 
-	return b.cfg.Store.CheckDeadLetters(ctx)
+	return b.checkDeadLetters(ctx)
+}
+
+// checkDeadLetters is like Store.CheckDeadLetters, but gives the active version time to fail at the same events. That
+// time is limited, because the active version may stand still until this release has been deployed.
+func (b *builder) checkDeadLetters(ctx context.Context) error {
+	err := b.cfg.Store.CheckDeadLetters(ctx)
+	if !errors.Is(err, ErrActiveIsBehind) {
+		b.activeBehindSince = time.Time{}
+		return err
+	}
+
+	if b.activeBehindSince.IsZero() {
+		b.activeBehindSince = time.Now()
+	}
+	if time.Since(b.activeBehindSince) > b.cfg.ActiveVersionTimeout {
+		return err
+	}
+
+	return fmt.Errorf("%w: %w", event.ErrUnavailable, ErrActiveIsBehind)
 }
 
 // checkPass begins or ends a pass, and sets isReady after a short one.

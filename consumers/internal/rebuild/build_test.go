@@ -176,6 +176,30 @@ func TestRollbackEndsAnUnfinishedUpgrade(t *testing.T) {
 	assert.ErrorIs(t, err, event.ErrNotFound, "readers have never seen the abandoned version")
 }
 
+func TestAVersionThatNobodyUpdatesIsAbandoned(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	first, second, faulty := releases(t)
+	f.sell(5)
+	old := f.startProcessWith(first)
+	old.awaitReady(t)
+	isAbandoned := old.drivers["orders"].HasAbandonedVersion
+	require.False(t, isAbandoned())
+
+	require.NoError(t, postgres.Migrate(t.Context(), postgres.Config{URL: f.url}, second.Model))
+	poll.Until(t, "the version is abandoned before it has a consumer group", isAbandoned)
+
+	stuck := f.startProcessWith(faulty) // Its dead letter prevents the switch.
+	poll.Until(t, "a process updates the version", func() bool { return !isAbandoned() })
+
+	stuck.stop()
+	poll.Until(t, "the version is abandoned again", isAbandoned)
+
+	_, err := f.versions("orders").Cancel(t.Context())
+	require.NoError(t, err)
+	poll.Until(t, "the version is gone", func() bool { return !isAbandoned() })
+}
+
 func TestBuildFailsAtNewDeadLettersUntilTheReleaseIsCorrected(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -187,11 +211,52 @@ func TestBuildFailsAtNewDeadLettersUntilTheReleaseIsCorrected(t *testing.T) {
 		err := f.migrate(faulty)
 		require.ErrorContains(t, err, "a fault of this release")
 		require.ErrorContains(t, err, "cqrsflow jobs list --consumer orders")
+		require.NotErrorIs(t, err, rebuild.ErrActiveIsBehind)
 	}
 
 	require.NoError(t, f.migrate(second))
 	assert.Equal(t, "1 active, 2 building", f.orderVersions())
 	assert.EqualValues(t, 5, f.countRows("cqrsflow_orders_v2.states"))
+}
+
+// faultyFirstModel is the first release, with the same fault as faultyModel.
+type faultyFirstModel struct{ faultyModel }
+
+func (m faultyFirstModel) SchemaVersion() int { return m.laterModel.Model.SchemaVersion() }
+
+func TestBuildWaitsUntilTheActiveVersionHasTheSameDeadLetter(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	first, _, faulty := releases(t)
+	first.Model = faultyFirstModel{faulty.Model.(faultyModel)}
+	f.sell(5)
+
+	migration := f.newProcess(f.connect(), faulty)
+	ended := make(chan error, 1)
+	go func() {
+		isPaused := func(string) (bool, error) { return false, nil }
+		ended <- rebuild.Build(t.Context(), []*rebuild.Driver{migration.drivers["orders"]}, isPaused)
+	}()
+	poll.Until(t, "Build waits or has ended", func() bool {
+		return len(ended) > 0 || strings.Contains(migration.log.String(), rebuild.ErrActiveIsBehind.Error())
+	})
+
+	f.startProcessWith(first)
+	poll.Until(t, "Build has ended", func() bool { return len(ended) > 0 })
+	require.NoError(t, <-ended)
+	assert.Equal(t, "1 active, 2 building", f.orderVersions())
+}
+
+func TestBuildFailsAtADeadLetterThatTheActiveVersionDoesNotReach(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.activeVersionTimeout = time.Millisecond
+	_, _, faulty := releases(t)
+	f.sell(5)
+
+	err := f.migrate(faulty)
+	require.ErrorIs(t, err, rebuild.ErrActiveIsBehind)
+	assert.ErrorContains(t, err, "a fault of this release")
 }
 
 // Otherwise readers would see a stream without its later events, which can include an erasure.

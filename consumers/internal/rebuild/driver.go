@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// Config configures a Driver. All fields except PollInterval are required.
+// Config configures a Driver. All fields without a default are required.
 type Config struct {
 	// Runner configures the projection's runners. Version and Sink are set by the driver, which also uses the Logger.
 	Runner runner.Config
@@ -31,6 +31,9 @@ type Config struct {
 	Admin *kadm.Client
 	// PollInterval (default 1 s) is how often the driver checks the store's versions.
 	PollInterval time.Duration
+	// ActiveVersionTimeout (default 1 min) is how long Build waits for the active version to reach the events at which
+	// the new version has failed.
+	ActiveVersionTimeout time.Duration
 }
 
 // Driver runs a projection in one process, with a runner for each version that the process updates. Create it with New.
@@ -48,6 +51,8 @@ type Driver struct {
 	switchBackoff switchBackoff
 	// switchFailure is also used only by that goroutine.
 	switchFailure switchFailure
+	// hasAbandonedVersion is set by checkAbandoned.
+	hasAbandonedVersion atomic.Bool
 
 	mu struct {
 		sync.Mutex
@@ -78,6 +83,7 @@ type versionRunner struct {
 // New returns a Driver for cfg. Errors wrap event.ErrConfig.
 func New(cfg Config) (*Driver, error) {
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
+	cfg.ActiveVersionTimeout = cmp.Or(cfg.ActiveVersionTimeout, time.Minute)
 	log := cfg.Runner.Logger
 	if log == nil {
 		log = slog.Default()
@@ -156,6 +162,7 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 	}
 
 	d.stopOutdatedRunners(versions)
+	d.checkAbandoned(ctx, versions)
 	if NeedsRequest(versions, d.cfg.SchemaVersion) {
 		d.requestOwnVersion(ctx)
 		return false

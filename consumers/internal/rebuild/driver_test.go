@@ -59,6 +59,8 @@ type fixture struct {
 	n     int // orders in the log
 	// pollInterval is Config.PollInterval of the drivers.
 	pollInterval time.Duration
+	// activeVersionTimeout is Config.ActiveVersionTimeout of the drivers.
+	activeVersionTimeout time.Duration
 	// batchRecords is Config.BatchRecords of the runners.
 	batchRecords int
 	// wrapStore returns Config.Store of a driver.
@@ -199,11 +201,12 @@ func (f *fixture) newProcess(store *postgres.Store, projections ...readmodel.Pro
 		}
 
 		d, err := rebuild.New(rebuild.Config{
-			Runner:        config,
-			SchemaVersion: projection.Model.SchemaVersion(),
-			Store:         f.wrapStore(versions),
-			Admin:         kadm.NewClient(client),
-			PollInterval:  f.pollInterval,
+			Runner:               config,
+			SchemaVersion:        projection.Model.SchemaVersion(),
+			Store:                f.wrapStore(versions),
+			Admin:                kadm.NewClient(client),
+			PollInterval:         f.pollInterval,
+			ActiveVersionTimeout: f.activeVersionTimeout,
 		})
 		if err != nil {
 			f.t.Fatal(err)

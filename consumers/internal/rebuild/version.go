@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -71,6 +72,10 @@ type Checkpoint struct {
 // store.
 var ErrGone = fmt.Errorf("%w: the versions of the read model are gone", event.ErrUnavailable)
 
+// ErrActiveIsBehind reports that it is not known yet whether the dead letters of a new version are new, because the
+// active version may fail at the same events.
+var ErrActiveIsBehind = errors.New("the active version has not reached the events at which the new version has failed")
+
 // Store stores the versions of one projection's read model. It is safe for concurrent use, also by several processes.
 // Errors wrap event.ErrUnavailable if retrying may help.
 type Store interface {
@@ -109,7 +114,8 @@ type Store interface {
 	// Checkpoints returns how far a version has processed its partitions.
 	Checkpoints(ctx context.Context, version int) ([]Checkpoint, error)
 	// CheckDeadLetters returns an error if the version that is being built has dead letters that the active version
-	// lacks. The error wraps event.ErrUnavailable if all of them are about to be retried.
+	// lacks. The error wraps event.ErrUnavailable if all of them are about to be retried, and ErrActiveIsBehind if the
+	// active version has reached none of the others.
 	CheckDeadLetters(ctx context.Context) error
 	// CheckViews returns the error that a switch to a prepared version would have because of somebody's database
 	// objects. It changes nothing, but blocks readers for a moment.
