@@ -106,7 +106,9 @@ func TestRebuildUnderLoad(t *testing.T) {
 		}
 	}
 
-	const projections = 8
+	// The shop has two lists, daily_sales and three search indexes, and its features add history, erasures and
+	// experiments.
+	const projections = 9
 	if len(requested) != projections {
 		t.Errorf("got %d rebuilds, want %d: %s", len(requested), projections, again)
 	}
