@@ -230,6 +230,7 @@ func (r *release) find(t *testing.T) {
 	address := r.must(t, "kubectl", "get", "service", r.name+"-cqrsflow-gateway", "-o", "jsonpath={.spec.clusterIP}")
 	r.API = "http://" + address
 	r.Settings = []string{
+		"CQRSFLOW_ELASTICSEARCH_URL=http://" + r.elasticsearch + ":9200",
 		"CQRSFLOW_PREFIX=" + r.name, "CQRSFLOW_KAFKA_BROKERS=" + r.Brokers,
 		"CQRSFLOW_POSTGRES_URL=" + r.Postgres,
 		"CQRSFLOW_SERVER=" + r.API, "CQRSFLOW_TOKEN=" + harness.Token, "CQRSFLOW_REPLICATION=1",

@@ -84,8 +84,7 @@ networkPolicy: {extraEgress: [{ports: [{port: %d}]}]}`, rebuildTime, load.bank, 
 	}
 
 	load.stop()
-	settings := append(r.Settings, "CQRSFLOW_ELASTICSEARCH_URL=http://"+r.elasticsearch+":9200",
-		"CQRSFLOW_PARTITIONS=2", "CQRSFLOW_COMMAND_RETENTION=720h")
+	settings := append(r.Settings, "CQRSFLOW_PARTITIONS=2", "CQRSFLOW_COMMAND_RETENTION=720h")
 	verified := harness.RunProgram(t, programs[3], settings, "", "verify")
 	assert.Zero(t, verified.Code, "the read models differ from the log: %s", verified)
 }
