@@ -287,12 +287,12 @@ func consumerOf(index indexing.Index, settings *config.Settings) consumerserver.
 		Off:        !isConfigured(settings),
 		IsOptional: index.Custom == nil, // PostgreSQL can search instead.
 		Verify: func(ctx context.Context, store *postgres.Store, show func(_, _ int64)) (postgres.Comparison, error) {
+			if !isConfigured(settings) {
+				return postgres.Comparison{Projection: index.Name(), Skipped: elastic.Setting + " is not set"}, nil
+			}
 			if index.List == nil {
 				const reason = "an index of events has no rows to compare it with; `projection rebuild` restores it"
 				return postgres.Comparison{Projection: index.Name(), Skipped: reason}, nil
-			}
-			if !isConfigured(settings) {
-				return postgres.Comparison{Projection: index.Name(), Skipped: elastic.Setting + " is not set"}, nil
 			}
 
 			client, err := connect(settings)
