@@ -217,12 +217,14 @@ func printUnfinished(env *subcommand.Env, results []*rebuildResult) {
 		env.Name(), strings.Join(names, ", "), names[0])
 }
 
-// awaitRebuilds waits until queries read the new version of every projection in results, and updates the states in
-// results.
+// awaitRebuilds waits until queries read the new version of every projection in results, and updates the states and
+// the version numbers in results.
 func awaitRebuilds(env *subcommand.Env, api subcommand.Pipeline, results []*rebuildResult) error {
 	display := progress.New(env.Stderr)
 	bars := make([]*progress.Bar, len(results))
+	lastSeen := make([]operator.ProjectionVersion, len(results))
 	for i, result := range results {
+		lastSeen[i] = operator.ProjectionVersion{Projection: result.Projection, Version: result.Version}
 		bars[i] = display.Bar(result.Projection, 0)
 		defer bars[i].Abandon()
 	}
@@ -256,10 +258,17 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Pipeline, results []*rebu
 				continue
 			}
 
-			version, found := findVersion(versions, result)
+			version, found := followVersion(versions, lastSeen[i])
 			if !found {
-				return fmt.Errorf("the rebuild of %s was cancelled: version %d no longer exists",
+				return fmt.Errorf("the rebuild of %s was cancelled: version %d is no longer being built",
 					result.Projection, result.Version)
+			}
+
+			lastSeen[i] = version
+			if version.Version != result.Version {
+				fmt.Fprintf(display, "%s: the rebuild has started again as version %d\n",
+					result.Projection, version.Version)
+				result.Version = version.Version
 			}
 
 			if version.NewDeadLetters > 0 {
@@ -301,16 +310,38 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Pipeline, results []*rebu
 	}
 }
 
-// findVersion returns the projection version that a rebuild creates, and whether that version exists.
-func findVersion(versions []operator.ProjectionVersion, r *rebuildResult) (operator.ProjectionVersion, bool) {
-	i := slices.IndexFunc(versions, func(v operator.ProjectionVersion) bool {
-		return v.Projection == r.Projection && v.Version == r.Version
-	})
-	if i < 0 {
-		return operator.ProjectionVersion{}, false
+// followVersion returns the current state of a version that was being built, or of the version that has replaced it.
+// It returns false if the rebuild was cancelled.
+func followVersion(
+	versions []operator.ProjectionVersion, last operator.ProjectionVersion,
+) (operator.ProjectionVersion, bool) {
+	for _, v := range versions { // The versions of a projection are listed oldest first.
+		switch {
+		case v.Projection != last.Projection:
+		case v.Version == last.Version:
+			return v, !wasRetiredUnfinished(v)
+		case isRestartOf(v, last):
+			return v, true
+		}
 	}
 
-	return versions[i], true
+	return operator.ProjectionVersion{}, false
+}
+
+// wasRetiredUnfinished reports whether a version was retired without having become active since it was last requested.
+// That happens to a cancelled rollback, and to a version that the deployment of another release has abandoned.
+func wasRetiredUnfinished(v operator.ProjectionVersion) bool {
+	return v.State == operator.VersionRetired && (v.Switched == nil || v.Switched.Before(v.Began))
+}
+
+// isRestartOf reports whether a version does the work of a dropped one. A search index starts again under a new number
+// when a rebuilt list becomes active, because it may have copied rows that the rebuild has corrected.
+func isRestartOf(v, dropped operator.ProjectionVersion) bool {
+	isUpdated := v.State == operator.VersionBuilding || v.State == operator.VersionActive
+	// The schema version is unknown if the version was dropped before the first check.
+	isSameRelease := dropped.SchemaVersion == 0 || v.SchemaVersion == dropped.SchemaVersion
+	wasRollback := dropped.Switched != nil
+	return v.Version > dropped.Version && isUpdated && isSameRelease && !wasRollback
 }
 
 // isTransient reports whether a retry may help.

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -132,19 +135,83 @@ func TestRebuildInterrupted(t *testing.T) {
 	}
 }
 
-func TestRebuildCancelledMeanwhile(t *testing.T) {
-	o := &operations{versions: two()}
-	o.onList = func(n int, _ http.ResponseWriter) bool {
-		if n == 2 {
-			o.versions = o.versions[:1]
-		}
+// When a rebuilt list becomes active, the version of its search index that is being built is replaced by a new one.
+func TestRebuildFollowsARestart(t *testing.T) {
+	for name, restartAt := range map[string]int{"before the first check": 1, "between two checks": 2} {
+		t.Run(name, func(t *testing.T) {
+			o := &operations{versions: two()}
+			o.onList = func(n int, _ http.ResponseWriter) bool {
+				switch n {
+				case restartAt:
+					o.versions[1].Version = 3
+				case restartAt + 1:
+					o.versions[0].State, o.versions[1].State = "retired", "active"
+				}
 
-		return false
+				return false
+			}
+
+			code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders")
+			require.Zero(t, code, errs)
+			require.Equal(t, "orders: readers now see version 3\n", out)
+			require.Contains(t, errs, "orders: the rebuild has started again as version 3")
+			require.Equal(t, restartAt+1, o.lists, "the command must wait until version 3 is active")
+		})
 	}
-	if code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders"); code != 1 ||
-		!strings.Contains(errs, "cancelled") {
-		t.Errorf("%d: %s%s", code, out, errs)
+}
+
+func TestRebuildCancelledMeanwhile(t *testing.T) {
+	type versions = []operator.ProjectionVersion
+	version := func(number, schemaVersion int, state operator.VersionState) operator.ProjectionVersion {
+		return operator.ProjectionVersion{
+			Projection:    "orders",
+			Version:       number,
+			SchemaVersion: schemaVersion,
+			State:         state,
+			Began:         time.Unix(2000, 0),
+		}
 	}
+	formerlyActive := func(state operator.VersionState) operator.ProjectionVersion {
+		v := version(2, 1, state)
+		v.Switched = new(time.Unix(1000, 0))
+		return v
+	}
+	active := version(1, 1, "active")
+	rebuilding := versions{active, version(2, 1, "building")}
+	rollingBack := versions{formerlyActive("building"), version(3, 1, "active")}
+
+	for name, c := range map[string]struct{ before, after versions }{
+		"by an operator":          {rebuilding, versions{active}},
+		"during a verification":   {rebuilding, versions{active, version(3, 1, "verifying")}},
+		"by another release":      {rebuilding, versions{active, version(3, 2, "active")}},
+		"and retired":             {rebuilding, versions{active, version(2, 1, "retired")}},
+		"a rollback, and retired": {rollingBack, versions{formerlyActive("retired"), version(3, 1, "active")}},
+		"a rollback, and dropped": {rollingBack, versions{version(3, 1, "active")}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := &operations{versions: c.before}
+			o.onList = func(n int, _ http.ResponseWriter) bool {
+				if n == 2 {
+					o.versions = c.after
+				}
+
+				return false
+			}
+
+			code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders")
+			require.Equal(t, 1, code, out)
+			require.Contains(t, errs, "cancelled")
+		})
+	}
+}
+
+func TestRebuildSucceedsIfALaterOneHasRetiredItsVersion(t *testing.T) {
+	o := &operations{versions: []operator.ProjectionVersion{
+		{Projection: "orders", Version: 2, State: "retired", Began: time.Unix(1, 0), Switched: new(time.Unix(2, 0))},
+		{Projection: "orders", Version: 3, State: "active"},
+	}}
+	code, _, errs := o.run(t.Context(), t, "projection", "rebuild", "orders")
+	require.Zero(t, code, errs)
 }
 
 func TestRebuildAllWithoutWaiting(t *testing.T) {
