@@ -41,6 +41,8 @@
 //   - Idempotent producers that are not transactional lose their sequence numbers in a crash, so a retry after the
 //     crash can be written twice.
 //   - Group members are forgotten in a crash, and there is no initial rebalance delay, so groups form immediately.
+//   - A member can expire while it waits for a slower member to join. It gets no response then, and joins again only
+//     after its request has timed out.
 //
 // Clients should be closed before the server. A franz-go client with enabled metrics (see kgo.DisableClientMetrics)
 // spends two seconds in Close trying to push them to a broker that is gone.

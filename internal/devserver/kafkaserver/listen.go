@@ -29,7 +29,12 @@ func newListener(ln net.Listener) *listener {
 
 func (l *listener) Accept() (net.Conn, error) {
 	<-l.opened
-	return l.Listener.Accept()
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+
+	return newLingeringConn(conn), nil
 }
 
 func (l *listener) Close() error {

@@ -57,6 +57,8 @@ type Server struct {
 	// journal records the last commit that was begun, for the recovery after a crash.
 	journal *os.File
 	lock    *safefile.DirLock
+	// stopHolding ends holdEarlySyncs.
+	stopHolding func()
 	// close calls shutdown once, and returns the same error on later calls.
 	close func() error
 }
@@ -129,10 +131,10 @@ func open(cfg Config, lock *safefile.DirLock) (_ *Server, err error) {
 	journalCommits(cluster, journal, filepath.Join(dir, "groups.log"))
 	declineClientMetrics(cluster)
 	LimitByPartition(cluster)
-	ln.open()
-
 	s := &Server{addr: ln.Addr().String(), logger: log, cluster: cluster, journal: journal, lock: lock}
+	s.stopHolding = holdEarlySyncs(cluster)
 	s.close = sync.OnceValue(s.shutdown)
+	ln.open()
 	return s, nil
 }
 
@@ -148,6 +150,7 @@ func (s *Server) Close() error { return s.close() }
 // the next Start repair the data.
 func (s *Server) shutdown() error {
 	s.logger.collectErrors()
+	s.stopHolding()
 	s.cluster.Close()
 	errs := []error{s.logger.collected(), s.journal.Close()}
 	if errors.Join(errs...) == nil {
