@@ -20,6 +20,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
+// maxOvertime is how long a run may continue after its last step has begun. It ends the waits that have no timeout of
+// their own, such as those of callers.
+const maxOvertime = 20 * time.Minute
+
 // run is one execution of a plan.
 type run struct {
 	*system
@@ -98,6 +102,11 @@ func (r *run) performAll(p plan) error {
 		group.Go(func() { r.perform(a, s) })
 	}
 
+	overtime := time.AfterFunc(maxOvertime, func() {
+		r.abort(lawRecovery.violated("the run has not ended %v after its last step has begun", maxOvertime))
+	})
+	defer overtime.Stop()
+
 	disturbers.Wait()
 	r.logf("all faults have ended")
 	answered := make(chan struct{})
@@ -139,7 +148,7 @@ func (r *run) perform(a action, s step) {
 }
 
 // awaitLaws lets the operator act until all callers have their responses and all laws hold. The timeout begins
-// anew whenever an erasure ends, because the delayed erasures take turns.
+// anew whenever an erasure ends, because the delayed erasures take turns, but the wait is at most doubled.
 func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 	ended := time.Now()
 	for {
@@ -158,8 +167,8 @@ func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 			return context.Cause(r.ctx)
 		case err == nil || errors.Is(err, errFinal):
 			return err
-		case time.Since(later(ended, r.journal.read().erasureEndedAt)) > timeout:
-			return fmt.Errorf("%v after the last fault: %w", timeout.Round(time.Second), err)
+		case time.Since(later(ended, r.journal.read().erasureEndedAt)) > timeout, time.Since(ended) > 2*timeout:
+			return fmt.Errorf("%v after the last fault: %w", time.Since(ended).Round(time.Second), err)
 		}
 
 		r.pause(time.Second)
