@@ -229,7 +229,7 @@ func TestHistory(t *testing.T) {
 
 		warnings := s.requireStarts(firstRelease())
 		require.Len(t, warnings, 1)
-		require.Contains(t, warnings[0].Detail, "cqrsflow migrate")
+		require.Contains(t, warnings[0].Detail, "expected after a rollback")
 	})
 
 	t.Run("a retired event type needs a new version", func(t *testing.T) {
