@@ -41,8 +41,8 @@ type Report struct {
 	Problem string
 	// RebuildProblem is the reason why the version that is being built does not become active, or "".
 	RebuildProblem string
-	// HasAbandonedVersion is true if another release has requested a version that no process updates. It is not a
-	// RebuildProblem, which would be published, because Consumer.Status finds and explains such a version by itself.
+	// HasAbandonedVersion is true if another release has requested a version that no process updates. Only the metrics
+	// use it. Consumer.Status already explains such a version, so a RebuildProblem would report it twice.
 	HasAbandonedVersion bool
 	// DeadLetters and Waiting count the jobs in these states.
 	DeadLetters, Waiting int

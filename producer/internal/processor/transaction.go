@@ -39,7 +39,7 @@ type transaction struct {
 	touched []*ownedPartition
 	// The following fields are reported after the commit.
 	outcomes       []outcomeSummary
-	causedRefusals []causedRejection
+	causedRefusals []causedRefusal
 	denials        []Denial
 }
 
@@ -196,8 +196,8 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 		t.outcomes = append(t.outcomes, outcomeSummary{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
 		scratch := &w.handler.scratch
 		isPersonal := owned.part.typ.Personal
-		if rejection, ok := causedRejectionOf(&scratch.command, &scratch.sender, &outcome, isPersonal); ok {
-			t.causedRefusals = append(t.causedRefusals, rejection)
+		if refusal, ok := causedRefusalOf(&scratch.command, &scratch.sender, &outcome, isPersonal); ok {
+			t.causedRefusals = append(t.causedRefusals, refusal)
 		}
 		if outcome.Kind == event.Denied {
 			t.denials = append(t.denials, w.handler.scratch.denial)
@@ -228,7 +228,7 @@ func (t *transaction) afterCommit(sessionCtx context.Context) {
 		}
 	}
 
-	w.reportCausedRejections(t.causedRefusals)
+	w.reportCausedRefusals(t.causedRefusals)
 	w.reportDenials(t.denials)
 }
 

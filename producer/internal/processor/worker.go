@@ -27,9 +27,9 @@ type worker struct {
 	id      string // the start of the transactional IDs
 	log     *slog.Logger
 	handler commandHandler
-	// rejectionLines limits the log lines about the refused commands of other programs.
-	rejectionLines logLimiter
-	enc            encoder
+	// refusalLines limits the log lines about the refused commands of other programs.
+	refusalLines logLimiter
+	enc          encoder
 	// batchLimit is the maximum number of commands in the next transaction. It is reduced after a failed transaction,
 	// which may have been too large for the timeout or the broker, and grows again with each committed one.
 	batchLimit int

@@ -7,9 +7,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// causedRejection is a command that was refused, and that an event or another service has caused. Its outcome is
+// causedRefusal is a command that was refused, and that an event or another service has caused. Its outcome is
 // in the log, but usually no caller waits for it. So it is logged and counted once it is committed.
-type causedRejection struct {
+type causedRefusal struct {
 	aggregate, code string
 	// isFromOtherProgram is true if the log line is subject to a logLimiter.
 	isFromOtherProgram bool
@@ -17,19 +17,19 @@ type causedRejection struct {
 	attrs []any
 }
 
-// causedRejectionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
+// causedRefusalOf returns the log attributes for a command. It returns false if the command was accepted, or if a
 // caller waits for it. isPersonal is true if the command's log has personal fields.
-func causedRejectionOf(
+func causedRefusalOf(
 	cmd *wire.Command, from *sender, outcome *wire.Outcome, isPersonal bool,
-) (causedRejection, bool) {
+) (causedRefusal, bool) {
 	isCaused := cmd.CausationID != "" || from.isOtherProgram(cmd)
 	if outcome.Kind == event.Accepted || !isCaused {
-		return causedRejection{}, false
+		return causedRefusal{}, false
 	}
 
 	// Deadlines are read from a list. Whenever the list lags behind the log, a command can be sent for an old deadline.
 	if outcome.Kind == event.Conflict && outcome.Code == wire.CodeNotDue {
-		return causedRejection{}, false
+		return causedRefusal{}, false
 	}
 
 	message := outcome.Explanation()
@@ -37,7 +37,7 @@ func causedRejectionOf(
 		message = outcome.Message
 	}
 
-	return causedRejection{
+	return causedRefusal{
 		aggregate:          outcome.Address().Log(),
 		code:               outcome.Code,
 		isFromOtherProgram: from.isOtherProgram(cmd),
@@ -56,22 +56,22 @@ func causedRejectionOf(
 	}, true
 }
 
-// reportCausedRejections logs each rejection, and calls Hooks.CausedRefused for it.
-func (w *worker) reportCausedRejections(rejections []causedRejection) {
-	for i := range rejections {
-		w.logRejection(&rejections[i], time.Now())
+// reportCausedRefusals logs each refusal, and calls Hooks.CausedRefused for it.
+func (w *worker) reportCausedRefusals(refusals []causedRefusal) {
+	for i := range refusals {
+		w.logRefusal(&refusals[i], time.Now())
 		if hook := w.p.cfg.Hooks.CausedRefused; hook != nil {
-			hook(rejections[i].aggregate, rejections[i].code)
+			hook(refusals[i].aggregate, refusals[i].code)
 		}
 	}
 }
 
-// logRejection logs a rejection. A misconfigured program has all its commands refused for the same reason, so only
+// logRefusal logs a refusal. A misconfigured program has all its commands refused for the same reason, so only
 // some of them are logged. The next line then has the number of omitted lines.
-func (w *worker) logRejection(rejection *causedRejection, now time.Time) {
-	attrs := rejection.attrs
-	if rejection.isFromOtherProgram {
-		omitted, isAllowed := w.rejectionLines.allow(rejection.aggregate+"/"+rejection.code, now)
+func (w *worker) logRefusal(refusal *causedRefusal, now time.Time) {
+	attrs := refusal.attrs
+	if refusal.isFromOtherProgram {
+		omitted, isAllowed := w.refusalLines.allow(refusal.aggregate+"/"+refusal.code, now)
 		if !isAllowed {
 			return
 		}
