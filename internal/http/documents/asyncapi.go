@@ -192,7 +192,7 @@ func AsyncAPI(topics []Topics, outbound []apidoc.OutboundTopic, appComments map[
 }
 
 // addChannels adds the three topics of an aggregate type or a boundary, with their messages.
-func (d *Builder) addChannels(doc *asyncDocument, files *protofile.Files, topics Topics) {
+func (b *Builder) addChannels(doc *asyncDocument, files *protofile.Files, topics Topics) {
 	typ := topics.Type
 	aboutCommands := "Commands to " + typ.Plural +
 		". Anyone who may write to the topic can publish them; `cqrs-auth` or the topic identifies the sender."
@@ -211,13 +211,13 @@ func (d *Builder) addChannels(doc *asyncDocument, files *protofile.Files, topics
 				continue
 			}
 
-			message := d.asyncCommand(files, command, member.Messages[command.Type].Descriptor())
+			message := b.asyncCommand(files, command, member.Messages[command.Type].Descriptor())
 			doc.addMessage(commands, withAddress(member, message))
 		}
 
 		for _, name := range member.Events {
 			descriptor := member.Messages[name].Descriptor()
-			message := asyncRecord(files, descriptor, d.comments[name], "EventHeaders", eventExample(member.Name, name))
+			message := asyncRecord(files, descriptor, b.comments[name], "EventHeaders", eventExample(member.Name, name))
 			doc.addMessage(events, withAddress(member, message))
 		}
 	}
@@ -225,7 +225,7 @@ func (d *Builder) addChannels(doc *asyncDocument, files *protofile.Files, topics
 	aboutOutcomes := "Outcomes of the commands to " + typ.Plural + "."
 	outcomes := doc.addChannel(typ.Name+".outcomes", topics.Outcomes, "send", aboutOutcomes)
 	descriptor := new(cqrsflowv1.Outcome).ProtoReflect().Descriptor()
-	doc.addMessage(outcomes, asyncRecord(files, descriptor, d.comments[record.OutcomeType], "OutcomeHeaders", nil))
+	doc.addMessage(outcomes, asyncRecord(files, descriptor, b.comments[record.OutcomeType], "OutcomeHeaders", nil))
 }
 
 // addChannel adds a topic and its operation. The action is "send" or "receive", from the processor's point of view.
@@ -242,13 +242,13 @@ func (doc *asyncDocument) addMessage(c *asyncChannel, m *asyncMessage) {
 }
 
 // asyncCommand describes a command as JSON, which is easier to write by hand. The processor accepts protobuf as well.
-func (d *Builder) asyncCommand(
+func (b *Builder) asyncCommand(
 	files *protofile.Files,
 	command aggregates.Command,
 	descriptor protoreflect.MessageDescriptor,
 ) *asyncMessage {
-	out := asyncRecord(files, descriptor, d.comments[command.Type], "CommandHeaders", nil)
-	schema := d.message(descriptor, sent)
+	out := asyncRecord(files, descriptor, b.comments[command.Type], "CommandHeaders", nil)
+	schema := b.message(descriptor, sent)
 	out.ContentType = codec.ContentTypeJSON
 	out.Payload = schema
 	out.Examples = []asyncExample{
@@ -258,7 +258,7 @@ func (d *Builder) asyncCommand(
 				"ce_type":      command.Type,
 				"content-type": codec.ContentTypeJSON,
 			},
-			Payload: d.exampleValue(schema),
+			Payload: b.exampleValue(schema),
 		},
 	}
 	return out

@@ -23,7 +23,7 @@ const outboundDescription = "Read with the isolation level read_committed, to re
 
 // addOutboundChannel adds an outbound topic with its messages. The messages are listed under the channel's name,
 // because the same type can also be an event, or have another encoding in another topic.
-func (d *Builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files, topic apidoc.OutboundTopic) {
+func (b *Builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files, topic apidoc.OutboundTopic) {
 	// No aggregate type has a dash in its name, so this name is not that of another channel.
 	name := "outbound-" + topic.Name
 	about := cmp.Or(topic.Description, "The outbound topic "+topic.Name+".") + "\n\n" + outboundDescription
@@ -35,7 +35,7 @@ func (d *Builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files,
 	}
 
 	for _, descriptor := range topic.Messages {
-		add(d.outboundMessage(files, descriptor, topic.ContentType))
+		add(b.outboundMessage(files, descriptor, topic.ContentType))
 	}
 
 	if topic.Tombstones {
@@ -64,23 +64,23 @@ func (d *Builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files,
 }
 
 // outboundMessage describes a CloudEvent of an outbound topic.
-func (d *Builder) outboundMessage(
+func (b *Builder) outboundMessage(
 	files *protofile.Files,
 	descriptor protoreflect.MessageDescriptor,
 	contentType string,
 ) *asyncMessage {
 	name := string(descriptor.FullName())
 	if contentType == codec.ContentTypeProtobuf {
-		return asyncRecord(files, descriptor, d.comments[name], outboundHeaders, nil)
+		return asyncRecord(files, descriptor, b.comments[name], outboundHeaders, nil)
 	}
 
 	// The .proto file is left out, because this JSON is not quite that of protobuf (see codec.JSON).
 	return &asyncMessage{
 		Name:        name,
-		Summary:     d.comments[name],
+		Summary:     b.comments[name],
 		ContentType: contentType,
 		Headers:     asyncRef{SchemaPrefix + outboundHeaders},
-		Payload:     d.message(descriptor, received),
+		Payload:     b.message(descriptor, received),
 	}
 }
 

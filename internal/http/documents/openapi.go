@@ -197,23 +197,23 @@ var (
 )
 
 // addOperation adds an operation. problems are the codes that it can return in addition to the codes of all operations.
-func (d *Builder) addOperation(op *huma.Operation, problems ...string) {
+func (b *Builder) addOperation(op *huma.Operation, problems ...string) {
 	commonProblems := []string{api.CodeMalformed, api.CodeInternal, api.CodeMisconfigured, api.CodeUnavailable}
 	if op.Security == nil { // nil means that a token is needed; an open operation has an empty list
 		commonProblems = append(commonProblems, api.CodeUnauthenticated, api.CodeDenied)
-		if d.cfg.HasTenants {
+		if b.cfg.HasTenants {
 			commonProblems = append(commonProblems, api.CodeNoTenant)
 			op.Parameters = append(slices.Clip(op.Parameters), tenantParam)
 		}
 
-		if !d.cfg.ForeignLogin {
+		if !b.cfg.ForeignLogin {
 			op.Security = []map[string][]string{{SecurityScheme: {}}}
 		}
 	}
 
 	byStatus := map[int][]string{}
 	problems = slices.Concat(problems, api.GatewayCodes)
-	for _, kind := range d.problemKinds {
+	for _, kind := range b.problemKinds {
 		if slices.Contains(problems, kind.Code) || slices.Contains(commonProblems, kind.Code) {
 			byStatus[kind.Status] = append(byStatus[kind.Status], "`"+kind.Code+"`: "+kind.Text)
 		}
@@ -222,15 +222,15 @@ func (d *Builder) addOperation(op *huma.Operation, problems ...string) {
 	for status, lines := range byStatus {
 		op.Responses[strconv.Itoa(status)] = &huma.Response{
 			Description: strings.Join(lines, "\n\n"),
-			Content:     map[string]*huma.MediaType{"application/problem+json": {Schema: dtoOf[api.Problem](d)}},
+			Content:     map[string]*huma.MediaType{"application/problem+json": {Schema: dtoOf[api.Problem](b)}},
 		}
 	}
 
-	d.addExamples(op)
-	d.openapi.AddOperation(op)
-	d.operations = append(d.operations, op)
-	if !slices.ContainsFunc(d.openapi.Tags, func(t *huma.Tag) bool { return t.Name == op.Tags[0] }) {
-		d.openapi.Tags = append(d.openapi.Tags, &huma.Tag{Name: op.Tags[0]})
+	b.addExamples(op)
+	b.openapi.AddOperation(op)
+	b.operations = append(b.operations, op)
+	if !slices.ContainsFunc(b.openapi.Tags, func(t *huma.Tag) bool { return t.Name == op.Tags[0] }) {
+		b.openapi.Tags = append(b.openapi.Tags, &huma.Tag{Name: op.Tags[0]})
 	}
 }
 
@@ -244,7 +244,7 @@ func exampleOf(command aggregates.Command) any {
 }
 
 // addExamples adds the missing examples to an operation's request bodies and successful responses.
-func (d *Builder) addExamples(op *huma.Operation) {
+func (b *Builder) addExamples(op *huma.Operation) {
 	contents := []map[string]*huma.MediaType{}
 	if op.RequestBody != nil {
 		contents = append(contents, op.RequestBody.Content)
@@ -260,7 +260,7 @@ func (d *Builder) addExamples(op *huma.Operation) {
 		for mediaType, body := range content {
 			lacksExample := body.Example == nil && len(body.Examples) == 0
 			if lacksExample && body.Schema != nil && mediaType != sse.ContentType {
-				body.Example = d.exampleValue(body.Schema)
+				body.Example = b.exampleValue(body.Schema)
 			}
 		}
 	}
@@ -316,14 +316,14 @@ func newOperation(route *api.Route, id, tag, summary, about string, vars []*huma
 }
 
 // addJSONOperation adds an operation whose only successful response is a 200 with the given body.
-func (d *Builder) addJSONOperation(op *huma.Operation, body *huma.Schema, problems ...string) {
+func (b *Builder) addJSONOperation(op *huma.Operation, body *huma.Schema, problems ...string) {
 	op.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: jsonBody(body)}}
-	d.addOperation(op, problems...)
+	b.addOperation(op, problems...)
 }
 
 // addQuery adds a query operation. id is the operation ID, and tag is the group in which /docs lists the operation.
 // body is the schema of the response, and vars are the variables of the path.
-func (d *Builder) addQuery(
+func (b *Builder) addQuery(
 	route *api.Route,
 	path, id, tag, summary, about string,
 	body *huma.Schema,
@@ -347,7 +347,7 @@ func (d *Builder) addQuery(
 			"is the data of each server-sent event."
 	}
 
-	d.addOperation(op, append(problems, api.CodeBehind, api.CodeQueryTimeout, api.CodeQueryTooLarge)...)
+	b.addOperation(op, append(problems, api.CodeBehind, api.CodeQueryTimeout, api.CodeQueryTooLarge)...)
 	if route.Public {
 		markPublic(op)
 	}
@@ -429,9 +429,9 @@ func DescribeCommands(builder *Builder, route *api.Route) {
 	}
 }
 
-func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Command) {
-	body := d.message(typ.Messages[commandType.Type].Descriptor(), sent)
-	about := d.comments[commandType.Type]
+func (b *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Command) {
+	body := b.message(typ.Messages[commandType.Type].Descriptor(), sent)
+	about := b.comments[commandType.Type]
 	op := &huma.Operation{
 		Method:      http.MethodPost,
 		Path:        "/v1/" + typ.Plural + "/{id}/" + commandType.Name,
@@ -447,14 +447,14 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 			"200": {
 				Description: "The command was accepted: its events have been appended, or there was nothing to do. " +
 					"With `uncompared`, it is only known that a command with this ID was accepted earlier.",
-				Content: jsonBody(d.acceptedSchema(typ)),
+				Content: jsonBody(b.acceptedSchema(typ)),
 				Headers: responseHeaders("ETag", "Cqrs-Position", "Idempotent-Replayed"),
 			},
 			"202": {
 				Description: "The command was published, and Location has the path of its outcome. Or it was " +
 					"accepted, but the events in Cqrs-Await have not followed yet.",
 				Content: jsonBody(&huma.Schema{
-					AnyOf: []*huma.Schema{dtoOf[api.Pending](d), d.acceptedSchema(typ)},
+					AnyOf: []*huma.Schema{dtoOf[api.Pending](b), b.acceptedSchema(typ)},
 				}),
 				Headers: responseHeaders("Location"),
 			},
@@ -474,7 +474,7 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 		problems = append(problems, api.CodeOutsideKey)
 	}
 
-	d.addOperation(op, problems...)
+	b.addOperation(op, problems...)
 }
 
 // idParamOf returns the parameter for the stream that a command is sent to.
@@ -551,10 +551,10 @@ func pathOf(rt *api.Route, t *aggregates.Type) string {
 }
 
 // stateSchema returns the schema of an aggregate's state.
-func (d *Builder) stateSchema(t *aggregates.Type) *huma.Schema {
+func (b *Builder) stateSchema(t *aggregates.Type) *huma.Schema {
 	return &huma.Schema{
 		AllOf: []*huma.Schema{
-			d.message(t.Viewed().ProtoReflect().Descriptor(), received),
+			b.message(t.Viewed().ProtoReflect().Descriptor(), received),
 			{Type: huma.TypeObject, Required: []string{"id", "version"}, Properties: map[string]*huma.Schema{
 				"id": {Type: huma.TypeString}, "version": {Type: huma.TypeInteger, Format: "int64"},
 			}},
@@ -563,13 +563,13 @@ func (d *Builder) stateSchema(t *aggregates.Type) *huma.Schema {
 }
 
 // acceptedSchema returns the schema of the response to an accepted command, with the state of the aggregate type.
-func (d *Builder) acceptedSchema(t *aggregates.Type) *huma.Schema {
-	return d.extend(t.Name+".Accepted", dtoOf[api.Accepted](d), "state", d.stateSchema(t))
+func (b *Builder) acceptedSchema(t *aggregates.Type) *huma.Schema {
+	return b.extend(t.Name+".Accepted", dtoOf[api.Accepted](b), "state", b.stateSchema(t))
 }
 
 // extend adds a named copy of the base schema in which one property is replaced. It returns a reference to the copy.
-func (d *Builder) extend(name string, base *huma.Schema, property string, replacement *huma.Schema) *huma.Schema {
-	original := d.registry.SchemaFromRef(base.Ref)
+func (b *Builder) extend(name string, base *huma.Schema, property string, replacement *huma.Schema) *huma.Schema {
+	original := b.registry.SchemaFromRef(base.Ref)
 	narrowed := *original
 	narrowed.Properties = maps.Clone(original.Properties)
 	if old := original.Properties[property]; old != nil && replacement.Ref == "" {
@@ -577,6 +577,6 @@ func (d *Builder) extend(name string, base *huma.Schema, property string, replac
 	}
 
 	narrowed.Properties[property] = replacement
-	d.registry.Map()[name] = &narrowed
+	b.registry.Map()[name] = &narrowed
 	return &huma.Schema{Ref: SchemaPrefix + name}
 }

@@ -26,7 +26,7 @@ var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
 
 // addExternalOperation adds an operation that is served outside the API's own handlers. Its errors wrap
 // event.ErrConfig.
-func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
+func (b *Builder) addExternalOperation(external *apidoc.Operation) error {
 	op := &huma.Operation{
 		Method:      external.Method,
 		Path:        external.Path,
@@ -62,7 +62,7 @@ func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 	}
 
 	if external.Body != nil {
-		body, err := d.bodyWithExample(external.Body, "application/json")
+		body, err := b.bodyWithExample(external.Body, "application/json")
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 	if external.Response != nil {
 		media := cmp.Or(external.ContentType, "application/json")
 		var err error
-		response.Content, err = d.bodyWithExample(external.Response, media)
+		response.Content, err = b.bodyWithExample(external.Response, media)
 		if err != nil {
 			return err
 		}
@@ -82,19 +82,19 @@ func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 
 	op.Responses = map[string]*huma.Response{strconv.Itoa(external.Status): response}
 	for _, code := range external.Problems {
-		if !slices.ContainsFunc(d.problemKinds, func(k api.ProblemKind) bool { return k.Code == code }) {
+		if !slices.ContainsFunc(b.problemKinds, func(k api.ProblemKind) bool { return k.Code == code }) {
 			return fmt.Errorf("%w: api: %s %s returns the problem %s, which is not described",
 				event.ErrConfig, external.Method, external.Path, code)
 		}
 	}
 
-	d.addOperation(op, external.Problems...)
+	b.addOperation(op, external.Problems...)
 	return nil
 }
 
 // bodyWithExample describes a body from an example value. The value's Go type provides the schema. The example is
 // converted to JSON, so that the document shows it as it is sent.
-func (d *Builder) bodyWithExample(body any, mediaType string) (map[string]*huma.MediaType, error) {
+func (b *Builder) bodyWithExample(body any, mediaType string) (map[string]*huma.MediaType, error) {
 	encoded, err := json.Marshal(body)
 	if err != nil {
 		return nil, fmt.Errorf("%w: api: cannot encode an example: %w", event.ErrConfig, err)
@@ -107,7 +107,7 @@ func (d *Builder) bodyWithExample(body any, mediaType string) (map[string]*huma.
 
 	schema := &huma.Schema{}
 	if t := reflect.TypeOf(body); t.Kind() == reflect.Struct {
-		schema = d.dto(t)
+		schema = b.dto(t)
 	}
 
 	return map[string]*huma.MediaType{mediaType: {Schema: schema, Example: example}}, nil

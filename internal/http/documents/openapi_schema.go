@@ -41,12 +41,12 @@ func loadComments(appComments map[string]string) (map[string]string, error) {
 }
 
 // dto returns a reference to the schema of a Go type.
-func (d *Builder) dto(t reflect.Type) *huma.Schema {
-	return d.registry.Schema(t, true /* allowRef */, "" /* hint */)
+func (b *Builder) dto(t reflect.Type) *huma.Schema {
+	return b.registry.Schema(t, true /* allowRef */, "" /* hint */)
 }
 
 // dtoOf is like Builder.dto, with the Go type as a type parameter.
-func dtoOf[T any](d *Builder) *huma.Schema { return d.dto(reflect.TypeFor[T]()) }
+func dtoOf[T any](b *Builder) *huma.Schema { return b.dto(reflect.TypeFor[T]()) }
 
 // direction selects how a message looks as JSON: as callers send it, or as they receive it (see codec.JSON).
 type direction int
@@ -57,7 +57,7 @@ const (
 )
 
 // message returns a reference to the schema of a protobuf message.
-func (d *Builder) message(descriptor protoreflect.MessageDescriptor, dir direction) *huma.Schema {
+func (b *Builder) message(descriptor protoreflect.MessageDescriptor, dir direction) *huma.Schema {
 	if schema := wellKnownSchema(descriptor); schema != nil {
 		return schema
 	}
@@ -67,13 +67,13 @@ func (d *Builder) message(descriptor protoreflect.MessageDescriptor, dir directi
 		name += ".out"
 	}
 
-	if _, ok := d.registry.Map()[name]; !ok {
+	if _, ok := b.registry.Map()[name]; !ok {
 		schema := &huma.Schema{
 			Type:        huma.TypeObject,
-			Description: d.comments[string(descriptor.FullName())],
+			Description: b.comments[string(descriptor.FullName())],
 			Properties:  map[string]*huma.Schema{},
 		}
-		d.registry.Map()[name] = schema // before its fields, because messages can contain themselves
+		b.registry.Map()[name] = schema // before its fields, because messages can contain themselves
 		fields := descriptor.Fields()
 		for i := range fields.Len() {
 			field := fields.Get(i)
@@ -81,7 +81,7 @@ func (d *Builder) message(descriptor protoreflect.MessageDescriptor, dir directi
 				continue
 			}
 
-			schema.Properties[field.JSONName()] = d.fieldSchema(field, dir)
+			schema.Properties[field.JSONName()] = b.fieldSchema(field, dir)
 			if dir == sent && codec.IsRequired(field) {
 				schema.Required = append(schema.Required, field.JSONName())
 			}
@@ -108,18 +108,18 @@ func wellKnownSchema(m protoreflect.MessageDescriptor) *huma.Schema {
 }
 
 // fieldSchema returns the schema of a field, which may be a list or a map.
-func (d *Builder) fieldSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
+func (b *Builder) fieldSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
 	var schema *huma.Schema
 	switch {
 	case field.IsMap():
-		schema = &huma.Schema{Type: huma.TypeObject, AdditionalProperties: d.elementSchema(field.MapValue(), dir)}
+		schema = &huma.Schema{Type: huma.TypeObject, AdditionalProperties: b.elementSchema(field.MapValue(), dir)}
 	case field.IsList():
-		schema = &huma.Schema{Type: huma.TypeArray, Items: d.elementSchema(field, dir)}
+		schema = &huma.Schema{Type: huma.TypeArray, Items: b.elementSchema(field, dir)}
 	default:
-		schema = d.elementSchema(field, dir)
+		schema = b.elementSchema(field, dir)
 	}
 
-	schema.Description = d.comments[string(field.FullName())]
+	schema.Description = b.comments[string(field.FullName())]
 	if dir == sent {
 		addConstraints(schema, rulesOf(field))
 	}
@@ -154,7 +154,7 @@ func zeroValueOf(field protoreflect.FieldDescriptor, schema *huma.Schema) any {
 }
 
 // elementSchema returns the schema of a single value of a field.
-func (d *Builder) elementSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
+func (b *Builder) elementSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
 	switch field.Kind() {
 	case protoreflect.BoolKind:
 		return &huma.Schema{Type: huma.TypeBoolean}
@@ -175,7 +175,7 @@ func (d *Builder) elementSchema(field protoreflect.FieldDescriptor, dir directio
 	case protoreflect.EnumKind:
 		return enumSchema(field.Enum())
 	case protoreflect.MessageKind, protoreflect.GroupKind:
-		return d.message(field.Message(), dir)
+		return b.message(field.Message(), dir)
 	}
 
 	return &huma.Schema{Type: huma.TypeString}

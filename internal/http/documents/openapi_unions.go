@@ -15,10 +15,10 @@ import (
 
 // union adds a named copy of the base schema whose values must also match one of the variants. It returns a reference
 // to the copy. Here, a variant is an alternative of a union, and is unrelated to experiments.
-func (d *Builder) union(name string, base *huma.Schema, variants []*huma.Schema) *huma.Schema {
-	s := *d.registry.SchemaFromRef(base.Ref)
+func (b *Builder) union(name string, base *huma.Schema, variants []*huma.Schema) *huma.Schema {
+	s := *b.registry.SchemaFromRef(base.Ref)
 	s.OneOf = variants
-	d.registry.Map()[name] = &s
+	b.registry.Map()[name] = &s
 	return &huma.Schema{Ref: SchemaPrefix + name}
 }
 
@@ -37,7 +37,7 @@ func orNull(s *huma.Schema) *huma.Schema {
 
 // eventVariants returns the variants of an Event of these aggregate types. Old event types are left out, because
 // callers receive such events upcast to a current type.
-func (d *Builder) eventVariants(types ...*aggregates.Type) (variants []*huma.Schema) {
+func (b *Builder) eventVariants(types ...*aggregates.Type) (variants []*huma.Schema) {
 	seen := map[string]bool{} // aggregate types can share an event
 	for _, typ := range types {
 		for _, name := range typ.Appended {
@@ -48,7 +48,7 @@ func (d *Builder) eventVariants(types ...*aggregates.Type) (variants []*huma.Sch
 			seen[name] = true
 			variants = append(variants, variant(map[string]*huma.Schema{
 				"type": literal(name),
-				"data": d.message(typ.Messages[name].Descriptor(), received),
+				"data": b.message(typ.Messages[name].Descriptor(), received),
 			}))
 		}
 	}
@@ -62,24 +62,24 @@ func (d *Builder) eventVariants(types ...*aggregates.Type) (variants []*huma.Sch
 }
 
 // addUnions converts the schemas that can describe any aggregate type into unions.
-func (d *Builder) addUnions() {
+func (b *Builder) addUnions() {
 	var awaited, streams []*huma.Schema
-	for _, typ := range d.cfg.Aggregates {
+	for _, typ := range b.cfg.Aggregates {
 		streams = append(streams, variant(map[string]*huma.Schema{
 			"aggregate": literal(typ.Name),
-			"state":     d.stateSchema(typ),
+			"state":     b.stateSchema(typ),
 		}))
 		for _, name := range typ.Appended {
 			awaited = append(awaited, variant(map[string]*huma.Schema{
 				"aggregate": literal(typ.Name),
 				"type":      literal(name),
-				"data":      orNull(d.message(typ.Messages[name].Descriptor(), received)),
-				"state":     orNull(d.stateSchema(typ)),
+				"data":      orNull(b.message(typ.Messages[name].Descriptor(), received)),
+				"state":     orNull(b.stateSchema(typ)),
 			}))
 		}
 	}
 
-	d.registry.SchemaFromRef(dtoOf[api.Awaited](d).Ref).OneOf = awaited
-	d.registry.SchemaFromRef(dtoOf[api.StreamState](d).Ref).OneOf = streams
-	d.registry.SchemaFromRef(dtoOf[api.Related](d).Ref).OneOf = d.eventVariants(d.cfg.Aggregates...)
+	b.registry.SchemaFromRef(dtoOf[api.Awaited](b).Ref).OneOf = awaited
+	b.registry.SchemaFromRef(dtoOf[api.StreamState](b).Ref).OneOf = streams
+	b.registry.SchemaFromRef(dtoOf[api.Related](b).Ref).OneOf = b.eventVariants(b.cfg.Aggregates...)
 }

@@ -86,8 +86,8 @@ func operationID(path string) string {
 
 // unusedID appends underscores to an operation ID until no other operation has it. Different paths, such as /a/b and
 // /a-b, can result in the same ID.
-func (d *Builder) unusedID(id string) string {
-	for slices.ContainsFunc(d.operations, func(op *huma.Operation) bool { return op.OperationID == id }) {
+func (b *Builder) unusedID(id string) string {
+	for slices.ContainsFunc(b.operations, func(op *huma.Operation) bool { return op.OperationID == id }) {
 		id += "_"
 	}
 
@@ -154,12 +154,12 @@ func DescribeCustomRoute(custom routeapi.Route) func(*Builder, *api.Route) {
 }
 
 // routeBody describes a JSON body whose type a custom route has declared.
-func (d *Builder) routeBody(body reflect.Type, dir direction) map[string]*huma.MediaType {
+func (b *Builder) routeBody(body reflect.Type, dir direction) map[string]*huma.MediaType {
 	var schema *huma.Schema
 	if message := routeapi.MessageOf(body); message != nil {
-		schema = d.message(message, dir)
+		schema = b.message(message, dir)
 	} else {
-		schema = d.registry.Schema(body, true /* allowRef */, "Body" /* the name of an anonymous struct */)
+		schema = b.registry.Schema(body, true /* allowRef */, "Body" /* the name of an anonymous struct */)
 	}
 
 	return map[string]*huma.MediaType{"application/json": {Schema: schema}}

@@ -24,14 +24,14 @@ import (
 var docsHTML string
 
 // renderPage renders the document for people, as one page that loads nothing else.
-func (d *Builder) renderPage() ([]byte, error) {
+func (b *Builder) renderPage() ([]byte, error) {
 	tmpl, err := template.New("docs").Funcs(template.FuncMap{
 		"prose":      markdownToHTML,
-		"type":       d.typeOf,
+		"type":       b.typeOf,
 		"anchor":     anchor,
-		"curl":       d.curl,
+		"curl":       b.curl,
 		"statuses":   statusesOf,
-		"properties": d.properties,
+		"properties": b.properties,
 	}).Parse(docsHTML)
 	if err != nil {
 		return nil, fmt.Errorf("page of the documentation: %w", err)
@@ -39,7 +39,7 @@ func (d *Builder) renderPage() ([]byte, error) {
 
 	groups := map[string][]*huma.Operation{}
 	var tags []string
-	for _, op := range d.operations {
+	for _, op := range b.operations {
 		if tag := op.Tags[0]; !slices.Contains(tags, tag) {
 			tags = append(tags, tag)
 		}
@@ -49,8 +49,8 @@ func (d *Builder) renderPage() ([]byte, error) {
 
 	var out bytes.Buffer
 	err = tmpl.Execute(&out, map[string]any{
-		"Info": d.openapi.Info, "Tags": tags, "Groups": groups, "Problems": d.problemKinds,
-		"Schemas": slices.Sorted(maps.Keys(d.registry.Map())), "Registry": d.registry.Map(),
+		"Info": b.openapi.Info, "Tags": tags, "Groups": groups, "Problems": b.problemKinds,
+		"Schemas": slices.Sorted(maps.Keys(b.registry.Map())), "Registry": b.registry.Map(),
 	})
 	return out.Bytes(), err
 }
@@ -82,7 +82,7 @@ func markdownToHTML(s string) template.HTML {
 func anchor(op *huma.Operation) string { return op.OperationID }
 
 // typeOf describes a schema in a few words, with links to named schemas.
-func (d *Builder) typeOf(schema *huma.Schema) template.HTML {
+func (b *Builder) typeOf(schema *huma.Schema) template.HTML {
 	switch {
 	case schema == nil:
 		return ""
@@ -91,11 +91,11 @@ func (d *Builder) typeOf(schema *huma.Schema) template.HTML {
 		return template.HTML(`<a href="#schema-` + name + `">` + name + `</a>`)
 	case schema.Type == huma.TypeArray:
 		length := template.HTMLEscapeString(formatBounds(schema.MinItems, schema.MaxItems))
-		return "list of " + d.typeOf(schema.Items) + template.HTML(length)
+		return "list of " + b.typeOf(schema.Items) + template.HTML(length)
 	case len(schema.AnyOf) > 0:
-		return d.joinTypes(schema.AnyOf, " or ")
+		return b.joinTypes(schema.AnyOf, " or ")
 	case len(schema.AllOf) > 0:
-		return d.joinTypes(schema.AllOf, " and ")
+		return b.joinTypes(schema.AllOf, " and ")
 	}
 
 	text := cmp.Or(schema.Type, "any")
@@ -123,14 +123,14 @@ func (d *Builder) typeOf(schema *huma.Schema) template.HTML {
 	return template.HTML(template.HTMLEscapeString(text))
 }
 
-func (d *Builder) joinTypes(parts []*huma.Schema, separator template.HTML) template.HTML {
+func (b *Builder) joinTypes(parts []*huma.Schema, separator template.HTML) template.HTML {
 	var out template.HTML
 	for i, s := range parts {
 		if i > 0 {
 			out += separator
 		}
 
-		out += d.typeOf(s)
+		out += b.typeOf(s)
 	}
 
 	return out
@@ -160,7 +160,7 @@ type property struct {
 }
 
 // properties returns the properties of a schema, sorted by name.
-func (d *Builder) properties(s *huma.Schema) []property {
+func (b *Builder) properties(s *huma.Schema) []property {
 	out := make([]property, 0, len(s.Properties))
 	for name, p := range s.Properties {
 		out = append(out, property{Name: name, Required: slices.Contains(s.Required, name), Schema: p})
@@ -197,7 +197,7 @@ func statusesOf(op *huma.Operation) []status {
 }
 
 // curl returns a command line to try the operation with.
-func (d *Builder) curl(op *huma.Operation) string {
+func (b *Builder) curl(op *huma.Operation) string {
 	path := strings.NewReplacer("{id}", "ID", "{commandId}", "COMMAND_ID").Replace(op.Path)
 	needsToken := len(op.Security) > 0 && len(op.Security[0]) > 0 // see markPublic
 	if needsToken {
@@ -227,7 +227,7 @@ func (d *Builder) curl(op *huma.Operation) string {
 			return "curl " + ExampleHost + path + " -H 'Content-Type: " + media + "' --data-binary @commands.ndjson"
 		}
 
-		body, err := json.Marshal(d.exampleValue(content.Schema))
+		body, err := json.Marshal(b.exampleValue(content.Schema))
 		if err != nil || string(body) == "{}" || string(body) == "null" {
 			return "curl -X " + op.Method + " " + ExampleHost + withoutMethod
 		}
@@ -239,16 +239,16 @@ func (d *Builder) curl(op *huma.Operation) string {
 }
 
 // exampleValue returns an example of a whole body with the given schema.
-func (d *Builder) exampleValue(schema *huma.Schema) any {
-	return d.example(schema, "" /* name */, 0 /* depth */)
+func (b *Builder) exampleValue(schema *huma.Schema) any {
+	return b.example(schema, "" /* name */, 0 /* depth */)
 }
 
 // example returns the schema's own example, or else invents a value that fits the schema. name is the property that
 // the value is for. depth limits the recursion, because a schema can contain itself.
-func (d *Builder) example(schema *huma.Schema, name string, depth int) any {
+func (b *Builder) example(schema *huma.Schema, name string, depth int) any {
 	const maxDepth = 5
 	if schema != nil && schema.Ref != "" {
-		schema = d.registry.SchemaFromRef(schema.Ref)
+		schema = b.registry.SchemaFromRef(schema.Ref)
 	}
 
 	switch {
@@ -259,27 +259,27 @@ func (d *Builder) example(schema *huma.Schema, name string, depth int) any {
 	case len(schema.Enum) > 0:
 		return schema.Enum[0]
 	case len(schema.AnyOf) > 0:
-		return d.example(schema.AnyOf[0], name, depth)
+		return b.example(schema.AnyOf[0], name, depth)
 	case len(schema.OneOf) > 0:
 		base := *schema
 		base.OneOf = nil
-		return d.example(&huma.Schema{AllOf: []*huma.Schema{&base, schema.OneOf[0]}}, name, depth)
+		return b.example(&huma.Schema{AllOf: []*huma.Schema{&base, schema.OneOf[0]}}, name, depth)
 	case len(schema.AllOf) > 0:
 		out := map[string]any{}
 		for _, part := range schema.AllOf {
-			if fields, ok := d.example(part, name, depth).(map[string]any); ok {
+			if fields, ok := b.example(part, name, depth).(map[string]any); ok {
 				maps.Copy(out, fields)
 			}
 		}
 
 		return out
 	case schema.Type == huma.TypeArray:
-		return []any{d.example(schema.Items, name, depth+1)}
+		return []any{b.example(schema.Items, name, depth+1)}
 	case schema.Type == huma.TypeObject:
 		out := map[string]any{}
-		for _, p := range d.properties(schema) {
+		for _, p := range b.properties(schema) {
 			if p.Name != "price" && p.Name != "author" { // an invented price would contradict the order's total
-				out[p.Name] = d.example(p.Schema, p.Name, depth+1)
+				out[p.Name] = b.example(p.Schema, p.Name, depth+1)
 			}
 		}
 
