@@ -336,7 +336,8 @@ type consumerSeekCmd struct {
 
 // Help names the values of --to that only inbound topics accept.
 func (*consumerSeekCmd) Help() string {
-	return "An inbound topic also accepts --to committed (its first unread record), or offsets such as --to 0=17,2=40."
+	return "An inbound topic also accepts `--to committed` (its first unread record), or offsets such as " +
+		"`--to 0=17,2=40`."
 }
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {

@@ -183,6 +183,9 @@ func writeCommand(t *testing.T, page *strings.Builder, command *kong.Node, level
 	name := strings.TrimPrefix(command.FullPath(), "cqrsflow ")
 	assert.NotEmpty(t, command.Help, "the help of %s", name)
 	fmt.Fprintf(page, "\n%s %s\n\n%s\n", level, name, docpage.Markdown(command.Help))
+	if command.Detail != "" {
+		fmt.Fprintf(page, "\n%s\n", docpage.Markdown(command.Detail))
+	}
 
 	for _, child := range command.Children {
 		writeCommand(t, page, child, level+"#")
