@@ -48,7 +48,8 @@ type Config struct {
 	Kafka  []kgo.Opt
 	// Prefix is the system's prefix of topics and consumer groups.
 	Prefix string
-	// MarkerTopic is any existing topic of the system (see marker.go). If it is empty, there is no marker.
+	// MarkerTopic is any existing topic of the system (see marker.go and seekcount.go). If it is empty, Kafka has
+	// neither the marker nor the number of seeks.
 	MarkerTopic string
 	// Owner names this process. LeaseDuration is how long the others wait if it dies.
 	Owner         string

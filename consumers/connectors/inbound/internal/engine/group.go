@@ -40,8 +40,6 @@ type groupMetadata struct {
 	TopicID  []byte `json:"topicId"`
 	Waiting  int    `json:"waiting"`
 	Dead     int    `json:"dead"`
-	// Interventions is store.Stamp.Interventions.
-	Interventions int64 `json:"interventions,omitempty"`
 	// ReplayEnd is the entry of store.Progress.ReplayEnds for the offset's partition.
 	ReplayEnd int64 `json:"replayEnd,omitempty"`
 }
@@ -50,11 +48,10 @@ type groupMetadata struct {
 func newGroup(name, topic string, progress store.Progress, waiting, dead int) group {
 	g := group{name: name}
 	g.groupMetadata = groupMetadata{
-		Revision:      progress.Revision,
-		TopicID:       progress.TopicID[:],
-		Waiting:       waiting,
-		Dead:          dead,
-		Interventions: progress.Interventions,
+		Revision: progress.Revision,
+		TopicID:  progress.TopicID[:],
+		Waiting:  waiting,
+		Dead:     dead,
 	}
 	for partition, at := range progress.Positions {
 		ofPartition := g.groupMetadata

@@ -24,6 +24,8 @@ type inspection struct {
 	stored   store.State
 	group    group
 	lastLoss int64
+	// seekCount is Kafka's copy of stored.Interventions.
+	seekCount int64
 	// committed is the best knowledge of how far records have been processed. It is the stored progress, unless the
 	// consumer group or a removed inbound knows better.
 	committed store.Progress
@@ -78,6 +80,10 @@ func (e *Engine) inspectState(ctx context.Context) (found *inspection, err error
 		return nil, err
 	}
 
+	if found.seekCount, err = e.readSeekCount(ctx); err != nil {
+		return nil, err
+	}
+
 	if found.lastLoss, err = e.losses.lastLoss(ctx); err != nil {
 		return nil, err
 	}
@@ -99,6 +105,10 @@ func (e *Engine) inspectState(ctx context.Context) (found *inspection, err error
 		found.doubts = append(found.doubts, describeLostProgress(found.stored.Progress, found.group, e.cfg.Topic))
 	}
 
+	if found.hasLostSeek() && !isOutdated {
+		found.doubts = append(found.doubts, "PostgreSQL has lost a seek of this inbound")
+	}
+
 	if hasStarted && found.stored.IsEmpty() && !isOutdated && found.stored.Doubt == "" {
 		found.doubts = append(found.doubts, "PostgreSQL has lost the progress of this inbound, which has run before")
 	}
@@ -118,10 +128,11 @@ func (e *Engine) inspectState(ctx context.Context) (found *inspection, err error
 // state must be recent, and no seek may have been lost.
 func (i *inspection) canRepeat(maxAge time.Duration) bool {
 	stored := i.stored
-	isSameHistory := stored.Positions != nil && bytes.Equal(i.group.TopicID, stored.TopicID[:]) &&
-		i.group.Interventions <= stored.Interventions
+	isSameHistory := stored.Positions != nil && bytes.Equal(i.group.TopicID, stored.TopicID[:]) && !i.hasLostSeek()
 	return isSameHistory && stored.Age != nil && *stored.Age < maxAge
 }
+
+func (i *inspection) hasLostSeek() bool { return i.seekCount > i.stored.Interventions }
 
 func lacksTables(err error) bool { return pg.IsMissing(pg.SQLState(err)) }
 

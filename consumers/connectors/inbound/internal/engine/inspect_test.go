@@ -334,6 +334,8 @@ func TestFailoverNeedsNoOperator(t *testing.T) {
 		t.Parallel()
 		f = newFixture(t, 1)
 		f.cfg.MaxRepeatAge = time.Hour
+		f.cfg.MarkerTopic = f.cfg.Topic
+		f.operator = New(f.cfg)
 		f.reject("b1", "invalid")
 		f.write("a1", "b1")
 		stop = f.start()
@@ -379,6 +381,53 @@ func TestFailoverNeedsNoOperator(t *testing.T) {
 		f.start()
 		f.awaitProblem("PostgreSQL has an older state")
 	})
+}
+
+// An owner can freeze after it has read the progress, and copy that progress to Kafka after an operator's seek.
+func TestLostSeekIsNoticedAfterALateCopy(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.cfg.MaxRepeatAge = time.Hour
+	f.cfg.MarkerTopic = f.cfg.Topic
+	f.operator = New(f.cfg)
+	f.write("a1")
+	stop := f.start()
+	f.awaitEffects("", "a1")
+	f.awaitCopied()
+	stop()
+
+	beforeSeek, err := f.cfg.Store.State(t.Context())
+	f.must(err)
+	failOver := f.dumpDatabase()
+	f.write("skipped")
+	f.seek("end")
+	f.seek("end") // The operator will repeat only one of the two.
+	f.must(f.operator.writeGroup(t.Context(), beforeSeek.Progress))
+	failOver()
+	f.expectOperator("PostgreSQL has lost a seek")
+
+	f.seek("end")
+	f.write("a2")
+	f.start()
+	f.awaitEffects("", "a1", "a2")
+}
+
+func TestAStartCompletesTheCopyOfASeek(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.cfg.MarkerTopic = f.cfg.Topic
+	f.operator = New(f.cfg)
+	f.seek("start")
+	f.must(f.operator.writeSeekCount(t.Context(), 0)) // as if the seek had not reached Kafka
+
+	f.write("a1")
+	f.start()
+	f.awaitEffects("", "a1")
+	count, err := f.operator.readSeekCount(t.Context())
+	f.must(err)
+	if count != 1 {
+		t.Errorf("Kafka has %d seeks after the start, want 1", count)
+	}
 }
 
 func TestLostDatabaseIsNoticedWithoutOffsets(t *testing.T) {

@@ -46,6 +46,13 @@ func (in *intake) open(ctx context.Context) error {
 			"committed", formatOffsets(found.group.progressIn(in.cfg.Topic)))
 	}
 
+	// The last seek may have failed to write its number, or Kafka may have deleted the number after some days.
+	if found.seekCount < found.stored.Interventions {
+		if err := in.writeSeekCount(ctx, found.stored.Interventions); err != nil {
+			return err
+		}
+	}
+
 	// No record may have an effect before the group shows that this inbound has begun.
 	if err := in.copyProgress(ctx); err != nil {
 		return err

@@ -57,17 +57,26 @@ func (e *Engine) Seek(ctx context.Context, request seek.Request) (operator.SeekP
 	}
 
 	move := func(current store.Progress) store.Progress { return found.moved(current, targets) }
-	if err := e.cfg.Store.Seek(ctx, move, reread); err != nil {
+	seekCount, err := e.cfg.Store.Seek(ctx, move, reread)
+	if err != nil {
 		return plan, err
 	}
 
-	// Without the copy, a failover of PostgreSQL could undo the seek unnoticed.
 	plan.Executed = true
-	if err := e.CopyProgress(ctx); err != nil {
+	if err := e.copySeek(ctx, seekCount); err != nil {
 		plan.Note("Kafka has no copy of the new position until the inbound is resumed: %v.", err)
 	}
 
 	return plan, nil
+}
+
+// copySeek writes an executed seek to Kafka. Otherwise, a failover of PostgreSQL could undo the seek unnoticed.
+func (e *Engine) copySeek(ctx context.Context, seekCount int64) error {
+	if err := e.writeSeekCount(ctx, seekCount); err != nil {
+		return err
+	}
+
+	return e.CopyProgress(ctx)
 }
 
 // planOf returns the moves to the target offsets. Their numbers are differences of offsets, which include the markers

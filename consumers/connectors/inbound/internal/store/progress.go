@@ -179,9 +179,12 @@ func (s *Store) Begin(ctx context.Context, first Progress) error {
 
 // Seek replaces the progress with the result of move. It also ends the current lease, so that the owner starts again
 // at the new positions. reread contains, by partition, the offset from which records are read again. The
-// waiting records of these partitions are deleted, so the earlier ones are skipped.
-func (s *Store) Seek(ctx context.Context, move func(current Progress) Progress, reread map[int]int64) error {
-	return s.transact(ctx, "change the offsets", func(t tables) error {
+// waiting records of these partitions are deleted, so the earlier ones are skipped. Seek returns the new value of
+// Stamp.Interventions.
+func (s *Store) Seek(
+	ctx context.Context, move func(current Progress) Progress, reread map[int]int64,
+) (interventions int64, err error) {
+	err = s.transact(ctx, "change the offsets", func(t tables) error {
 		state, err := s.lockState(ctx, t)
 		if err != nil {
 			return err
@@ -196,10 +199,10 @@ func (s *Store) Seek(ctx context.Context, move func(current Progress) Progress, 
 		}
 
 		// lease_until remains, so that the status shows an owner until the lease has been acquired again.
-		_, err = t.exec(ctx, `UPDATE {s}.inbounds SET lease = NULL, problem = '', doubt = '',
-			interventions = interventions + 1 WHERE name = $1`, s.name)
-		return err
+		return t.queryRow(ctx, `UPDATE {s}.inbounds SET lease = NULL, problem = '', doubt = '',
+			interventions = interventions + 1 WHERE name = $1 RETURNING interventions`, s.name).Scan(&interventions)
 	})
+	return interventions, err
 }
 
 // SetDoubt makes the inbound wait for an operator, for the given reason. It also ends the current lease.
