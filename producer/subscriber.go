@@ -50,7 +50,7 @@ func errorForSubscriber(caused *causation.Call, kind event.Kind, err error) erro
 
 	switch {
 	case slices.Contains(transientCodes, rejection.Code):
-	case !caused.CanWait: // Until the state changes, the event would stop its whole partition.
+	case !caused.CanWait: // Without a time limit, the event might be retried forever.
 		refusal = consumers.DeadLetter(refusal)
 	case slices.Contains(lastingCodes, rejection.Code):
 		refusal = causation.Final(refusal)

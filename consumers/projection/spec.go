@@ -48,7 +48,7 @@ type Spec struct {
 	// several times in one transaction.
 	//
 	// After any other error, the batch is retried until it succeeds, and later events wait. The error is logged, and
-	// after 30 s the process reports that it is not ready.
+	// after 30 s the projection is reported as not ready. The process stays ready for requests.
 	Apply func(ctx context.Context, tx pgx.Tx, b *Batch) error
 
 	// Aggregates names the aggregate types or boundaries whose events Apply receives. The default is all of them.

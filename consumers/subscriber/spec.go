@@ -46,8 +46,8 @@ type Spec struct {
 	// Events with the same key are not ordered, unless they have the same stream.
 	//
 	// RetryKey needs RetryFor, and must be a pure function. The result can have any length. Operators see its first 200
-	// bytes, so it must not be personal data. Each tenant has separate keys. If RetryKey is nil or returns "", the key
-	// is the event's stream.
+	// bytes, so it must not be personal data. Each tenant has separate keys. If RetryKey is nil or returns "", the
+	// event has no key, and its stream is retried independently of all others.
 	RetryKey func(*event.Recorded) string
 	// KeyConcurrency limits the calls in progress for one key in each partition, from 1 to 1,000. The default is 4.
 	// It needs RetryKey, and must not exceed a Concurrency that is set. Keep it well below Concurrency if there are

@@ -31,9 +31,9 @@ func (s *Subscriber) keyOf(ctx context.Context, e event.Recorded) (string, error
 	})
 	switch {
 	case err != nil:
-		s.Log.Error("the function Key of a subscriber has failed",
+		s.Log.Error("the function RetryKey of a subscriber has failed",
 			"consumer", s.Name, "event", e.ID(), "error", err, usercode.Stack(err))
-		return "", fmt.Errorf("Key: %w", err) //nolint:staticcheck // Key is the name of a field
+		return "", fmt.Errorf("RetryKey: %w", err)
 	case key == "":
 		return "", nil
 	case e.Tenant != "":

@@ -135,6 +135,7 @@ func explainUnreadable(aggregate, example string) error {
 	return fmt.Errorf("%w: a later release has written events of the aggregate %s that this release cannot read, "+
 		"such as %s\nThis release could not decide commands for their streams, and its consumers would stop at them. "+
 		"Deploy the later release with a correction instead. If this release may ignore a new field, you can also "+
-		"name that field in the setting ignore_fields; see docs/guides/schema-evolution.md#add-a-field",
+		"name that field in the setting ignore_fields; see "+
+		"docs/guides/schema-evolution.md#let-older-releases-ignore-a-field",
 		event.ErrConfig, aggregate, example)
 }
