@@ -52,6 +52,9 @@ type Config struct {
 	Turn, WarmUp, BrokerWarmUp               time.Duration
 	CqrsflowFlags, StreamsSettings           []string
 	SkipBuild                                bool
+
+	// commit describes the source that is measured. Run sets it.
+	commit string
 }
 
 func (c Config) has(part string) bool { return slices.Contains(c.Parts, part) }
@@ -76,6 +79,8 @@ func Run(ctx context.Context, cfg Config) error {
 		return errors.New("the measurements need Linux, because they read CPU times from /proc")
 	}
 
+	// The first result changes a file of the clone, after which Git would call the commit dirty.
+	cfg.commit = describeCommit(ctx, cfg.Root)
 	began := time.Now().UTC().Truncate(time.Second)
 	if !cfg.SkipBuild {
 		if err := build(ctx, cfg); err != nil {
@@ -96,6 +101,17 @@ func Run(ctx context.Context, cfg Config) error {
 	return runParts(ctx, cfg, began, 3, []part{
 		{partReplicated, func(b *bench, ctx context.Context) error { return b.latencies(ctx, b.exactlyOnce()) }},
 	})
+}
+
+// describeCommit returns the commit of a clone, with the suffix "-dirty" if files have changed, or "unknown" if the
+// folder is not a clone.
+func describeCommit(ctx context.Context, root string) string {
+	commit, err := output(ctx, "git", "-C", root, "describe", "--always", "--dirty")
+	if err != nil {
+		return "unknown"
+	}
+
+	return commit
 }
 
 type part struct {

@@ -101,11 +101,6 @@ func (s *servers) openPostgres(ctx context.Context, cfg Config) (err error) {
 		return fmt.Errorf("CQRSFLOW_POSTGRES_URL must have the form %s", "postgres://USER@HOST:PORT/DATABASE")
 	}
 
-	commit, err := output(ctx, "git", "-C", cfg.Root, "describe", "--always", "--dirty")
-	if err != nil {
-		commit = "unknown" // the source is not a clone
-	}
-
 	return awaitServer(ctx, "PostgreSQL at "+s.postgres.Host, func(ctx context.Context) error {
 		conn, err := pgx.Connect(ctx, address)
 		if err != nil {
@@ -118,7 +113,7 @@ func (s *servers) openPostgres(ctx context.Context, cfg Config) (err error) {
 				string_agg(name || '=' || current_setting(name), ', ')
 			FROM unnest('{shared_buffers, max_wal_size, synchronous_commit, autovacuum}'::text[]) name`).Scan(&settings)
 		s.description = fmt.Sprintf("commit %s; %d cores; replication factor %d; PostgreSQL %s",
-			commit, runtime.NumCPU(), s.replication, settings)
+			cfg.commit, runtime.NumCPU(), s.replication, settings)
 		return err
 	})
 }
