@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -237,17 +236,10 @@ func (f *relationFinder) relationTestedBy(node ast.IsNode) string {
 	return string(access.Value)
 }
 
-// errContextOwn explains how to replace an attribute that earlier builds had.
-var errContextOwn = errors.New("there is no context.own; write resource.owner == principal")
-
 // checkAttribute records an error if an attribute is a relation. It is called for the uses that are not tests.
 func (f *relationFinder) checkAttribute(attribute ast.StrOpNode) {
 	name := string(attribute.Value)
 	if isVariable(attribute.Arg, "context") { // the context of a query is empty
-		if name == "own" {
-			f.err = errContextOwn
-		}
-
 		return
 	}
 

@@ -203,7 +203,6 @@ func TestPoliciesThatAScopeCannotExpressAreRejected(t *testing.T) {
 		`resource.drivre == principal`:                         "drivre",
 		`resource.watchers == principal`:                       "not compatible",
 		`resource.driver.contains(principal)`:                  "expected Set",
-		`context has own && context.own`:                       "write resource.owner == principal",
 	} {
 		t.Run(condition, func(t *testing.T) {
 			_, err := parseForParcels(t, policiesFor(readParcels, "forbid"+when(condition)))
