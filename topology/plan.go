@@ -161,7 +161,7 @@ func (c Config) planRecord(plan *Plan, seen *observed, aggregate string, topics 
 // needsRecord reports whether a new topology record should be written. If topics were lost, the old record is kept
 // until Recover runs, because it is the evidence of the loss.
 func (o *observed) needsRecord(aggregate string, topics Topics) bool {
-	return o.unrecordedProblem(aggregate, topics) != "" && len(o.losses(aggregate, topics)) == 0
+	return o.unrecordedProblem(aggregate) != "" && len(o.losses(aggregate, topics)) == 0
 }
 
 // createChange returns the change that creates a topic.

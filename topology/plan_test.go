@@ -240,11 +240,6 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			changes:  []string{"record partition count and topic IDs of order in cqrsflow.order.snapshots"},
 			findings: []string{"problem: the partition count of order has never been recorded"},
 		},
-		"recorded by a version without the dead-letter topic": {
-			breakIt:  func(o *observed) { delete(o.recorded["order"].Topics, topic+"dead-letters") },
-			changes:  []string{"record partition count and topic IDs of order in cqrsflow.order.snapshots"},
-			findings: []string{"problem: topics of order that are new in this version have never been recorded"},
-		},
 		"dead letters are deleted by age": {
 			breakIt: func(o *observed) { o.change(topic+"dead-letters", set("cleanup.policy", "delete")) },
 			changes: []string{"change topic cqrsflow.order.dead-letters: cleanup.policy=compact (now delete)"},

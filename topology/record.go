@@ -54,27 +54,11 @@ func (o *observed) newRecord(aggregate string, topics Topics) *recorded {
 	return record
 }
 
-// covers reports whether all of the topics were recorded. A record from an earlier version of cqrsflow may lack topics
-// that were introduced later.
-func (r *recorded) covers(topics Topics) bool {
-	for _, name := range topics.All() {
-		if _, ok := r.Topics[name]; !ok {
-			return false
-		}
-	}
-
-	return true
-}
-
-// unrecordedProblem describes which of the topics were never recorded. It returns "" if all topics were recorded.
-func (o *observed) unrecordedProblem(aggregate string, topics Topics) string {
+// unrecordedProblem describes what was never recorded about a log. It returns "" if its record is complete.
+func (o *observed) unrecordedProblem(aggregate string) string {
 	switch r := o.recorded[aggregate]; {
 	case r == nil:
 		return fmt.Sprintf("the partition count of %s has never been recorded; run `cqrsflow topology apply`",
-			aggregate)
-	case !r.covers(topics):
-		return fmt.Sprintf(
-			"topics of %s that are new in this version have never been recorded; run `cqrsflow topology apply`",
 			aggregate)
 	case !r.includes(o.layouts[aggregate]):
 		return fmt.Sprintf(
@@ -109,15 +93,11 @@ func parseRecorded(value []byte) (*recorded, error) {
 	}
 
 	switch {
-	case record.Format > recordFormat:
-		return nil, fmt.Errorf("%w: it has format %d, which a later cqrsflow wrote; this one reads up to %d",
+	case record.Format != recordFormat:
+		return nil, fmt.Errorf("%w: it has format %d, but this program reads only format %d",
 			event.ErrConfig, record.Format, recordFormat)
-	case record.Format == 1:
-		return nil, fmt.Errorf("%w: an earlier build of cqrsflow has created this log, whose commands have no "+
-			"permanent IDs, so consumers could repeat their effects; keep that build for it, or begin with another "+
-			"prefix (in dev, with --reset)", event.ErrConfig)
-	case record.Format < 1 || record.Partitions < 1 || len(record.Topics) == 0:
-		return nil, fmt.Errorf("%w: it lacks a format, partitions or topics", event.ErrCorrupt)
+	case record.Partitions < 1 || len(record.Topics) == 0:
+		return nil, fmt.Errorf("%w: it lacks partitions or topics", event.ErrCorrupt)
 	}
 
 	return &record, nil
@@ -191,12 +171,12 @@ type recordScan struct {
 
 // isFinalRecord reports whether a scan can stop at a record, because no later record can change the result. A scan for
 // members must continue in a boundary, because a later record may add members.
-func (o *observed) isFinalRecord(scan *recordScan, record *recorded, topics Topics) bool {
+func (o *observed) isFinalRecord(scan *recordScan, record *recorded) bool {
 	if scan.membersOnly {
 		return !record.isBoundary()
 	}
 
-	return record.covers(topics) && o.matchesRecord(record) && record.includes(o.layouts[scan.aggregate])
+	return o.matchesRecord(record) && record.includes(o.layouts[scan.aggregate])
 }
 
 // scanPartitions reads partition 0 of the topics. It reads uncommitted records, because an open transaction must not
@@ -243,9 +223,8 @@ func (t *Topology) scanPartitions(
 			scan.next = rec.Offset + 1
 			if string(rec.Key) == RecordKey && !rec.Attrs.IsTransactional() && !rec.Attrs.IsControl() {
 				scan.value = rec.Value
-				topics := TopicsOf(t.cfg.Prefix, scan.aggregate)
 				found, err := parseRecorded(rec.Value)
-				if err == nil && found != nil && seen.isFinalRecord(scan, found, topics) {
+				if err == nil && found != nil && seen.isFinalRecord(scan, found) {
 					scan.next = scan.end
 				}
 			}

@@ -174,7 +174,7 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 			return nil, fmt.Errorf("%w: %s", event.ErrConfig, problem)
 		}
 
-		if problem := o.unrecordedProblem(aggregate, topics); problem != "" {
+		if problem := o.unrecordedProblem(aggregate); problem != "" {
 			return nil, fmt.Errorf("%w: %s", ErrNotApplied, problem)
 		}
 

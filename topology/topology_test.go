@@ -333,37 +333,11 @@ func TestRecreatedSnapshotsTopic(t *testing.T) {
 	}
 }
 
-// An installation of an earlier version lacks the dead-letter topic, both in Kafka and in the recorded topology. Check
-// reports what to do, and Apply creates the topic once.
-func TestATopicThatIsNewInThisVersion(t *testing.T) {
+func TestADeletedDeadLetterTopicIsALoss(t *testing.T) {
 	client := startCluster(t)
 	top := New(client, singleBroker, []string{"order"})
 	topics := TopicsOf("", "order")
 	apply(t, top)
-	seen, err := top.observe(testContext(t), skipSettings)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	earlier := seen.newRecord("order", topics)
-	delete(earlier.Topics, topics.DeadLetters)
-	if err := top.writeRecord(testContext(t), topics.Snapshots, earlier); err != nil {
-		t.Fatal(err)
-	}
-
-	deleteTopic(t, client, topics.DeadLetters)
-	checkFails(t, top, event.ErrConfig, "missing topics: cqrsflow.order.dead-letters", "topology apply")
-	if p := apply(t, top); len(p.Changes) != 2 {
-		t.Errorf("plan: got %+v, want two changes", p)
-	}
-
-	if _, err := top.Check(testContext(t)); err != nil {
-		t.Error(err)
-	}
-
-	if again, err := top.Plan(testContext(t)); err != nil || len(again.Changes) > 0 {
-		t.Errorf("second plan: got %v, %v, want no changes", again, err)
-	}
 
 	deleteTopic(t, client, topics.DeadLetters)
 	checkFails(t, top, event.ErrCorrupt, "topic cqrsflow.order.dead-letters was deleted")
@@ -497,9 +471,9 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 	put([]byte(`{"format":2}`))
 	checkFails(t, top, event.ErrCorrupt, "lacks")
 	put([]byte(`{"format":3}`))
-	checkFails(t, top, event.ErrConfig, "format 3", "later cqrsflow")
+	checkFails(t, top, event.ErrConfig, "format 3", "only format 2")
 	put([]byte(`{"format":1}`))
-	checkFails(t, top, event.ErrConfig, "earlier build", "--reset")
+	checkFails(t, top, event.ErrConfig, "format 1", "only format 2")
 	put(nil)
 	checkFails(t, top, event.ErrConfig, "never been recorded")
 }

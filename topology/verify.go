@@ -112,7 +112,7 @@ func (c Config) verify(seen *observed, aggregates []string) []Finding {
 			}
 		}
 
-		if problem := seen.unrecordedProblem(aggregate, topics); problem != "" {
+		if problem := seen.unrecordedProblem(aggregate); problem != "" {
 			add(Finding{Level: Problem, Aggregate: aggregate, Setting: "partitions", Message: problem})
 		}
 

@@ -145,7 +145,7 @@ func TestPermanentIDsSurviveRestores(t *testing.T) {
 	}
 }
 
-func TestABackupWithoutPermanentIDsIsRefused(t *testing.T) {
+func TestABackupOfAnUnknownFormatIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/format-2")))
@@ -155,7 +155,7 @@ func TestABackupWithoutPermanentIDsIsRefused(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "000001", sumFile), sum, 0o600))
 
 	_, err := readManifests(dir, 0)
-	require.ErrorContains(t, err, "an earlier build")
+	require.ErrorContains(t, err, "has format 1, but this program reads only format 2")
 }
 
 // Pending reactions happen once after a restore. The purses also move into a boundary and into a tenant, which changes

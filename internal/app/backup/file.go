@@ -22,7 +22,7 @@ type file struct {
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
 	Events int64  `json:"events,omitempty"`
-	// Lines includes the commands without events. It is 0 in backups of earlier versions.
+	// Lines includes the commands without events.
 	Lines int64 `json:"lines,omitempty"`
 }
 

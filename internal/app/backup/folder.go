@@ -196,18 +196,11 @@ func readNextManifest(dir string, earlier []*manifest) (*manifest, error) {
 		return nil, damagedError(number, fmt.Errorf("%s does not have its checksum", path))
 	}
 
-	// The format is checked before the decoding error, because a later format may be the cause of that error.
+	// The format is checked before the decoding error, because an unknown format may be the cause of that error.
 	decodeErr := json.Unmarshal(text, next)
-	if next.Format > formatVersion {
-		return nil, fmt.Errorf("%w: %s has format %d, which a later cqrsflow wrote; this one reads up to %d",
+	if next.Format != 0 && next.Format != formatVersion {
+		return nil, fmt.Errorf("%w: %s has format %d, but this program reads only format %d",
 			event.ErrConfig, next.dir, next.Format, formatVersion)
-	}
-
-	if next.Format == 1 {
-		return nil, fmt.Errorf("%w: an earlier build of cqrsflow has written %s, whose commands have no permanent "+
-			"IDs, so consumers could repeat their effects; restore it with that build, and use a new folder for new "+
-			"backups",
-			event.ErrConfig, next.dir)
 	}
 
 	if decodeErr != nil {

@@ -175,7 +175,7 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 		return fmt.Errorf("%s ends within a command", path)
 	case s.events-eventsBefore != listed.Events:
 		return fmt.Errorf("%s has %d events, but the manifest says %d", path, s.events-eventsBefore, listed.Events)
-	case listed.Lines != 0 && lines != listed.Lines:
+	case lines != listed.Lines:
 		return fmt.Errorf("%s has %d lines, but the manifest says %d", path, lines, listed.Lines)
 	}
 

@@ -29,7 +29,7 @@ const (
 	immediateTimeout = 5 * time.Second
 )
 
-// settings are given on the command line, so that they also apply to directories that older versions have created.
+// settings are given on the command line, so that a change also applies to existing data directories.
 //
 // The last transactions may be lost if the machine crashes (synchronous_commit), because a read model and its
 // checkpoint commit together, and projections repeat lost transactions. But nothing may be corrupted, so fsync stays

@@ -92,7 +92,7 @@ func appendSigned(b []byte, m *Message, p *principal.Principal, keyID string, ex
 	b = appendText(b, m.Variant)
 	b = appendText(b, m.Origin)
 
-	// Empty texts at the end are omitted, so that signatures from before a text was introduced remain valid. This is
+	// Empty texts at the end are omitted, so that a new optional text changes no existing signature. This is
 	// unambiguous, because only the hash follows, and its length is fixed.
 	optional := []string{
 		m.Deadline, m.Metadata, m.Prepared,

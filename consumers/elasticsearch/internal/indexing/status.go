@@ -89,9 +89,9 @@ func (v versionStatus) positions() (applied []event.Position) {
 const activeVersion = 0
 
 // statusSQL selects the version of the index, and the active and the new versions of its lists. Active versions come
-// first. The tables of earlier releases lack the column refused.
+// first.
 const statusSQL = `SELECT now(), d.suffix, d.uuid, d.filled,
-		coalesce(to_jsonb(d)->>'refused', '{}')::jsonb, v.consumer, v.version, v.schema_version, v.state = 'active',
+		coalesce(d.refused, '{}'), v.consumer, v.version, v.schema_version, v.state = 'active',
 		EXISTS (SELECT FROM {meta}.consumers WHERE consumer = v.consumer AND filled_version = v.version),
 		coalesce((SELECT version FROM {meta}.versions
 			WHERE consumer = v.consumer AND state = 'building' AND schema_version = v.schema_version), 0),

@@ -106,7 +106,7 @@ func TestRestoreOfSample(t *testing.T) {
 		t.Errorf("got %+v, want only the dead letter of the tenant acme", records)
 	}
 
-	assert.ErrorContains(t, f.restore([]string{lines[0], prefix + `"record":{}}`}), "earlier build")
+	assert.ErrorContains(t, f.restore([]string{lines[0], prefix + `"record":{}}`}), "neither offsets nor a job")
 	if err := f.restore(lines[1:]); !errors.Is(err, event.ErrCorrupt) {
 		t.Errorf("got %v for records without offsets, want event.ErrCorrupt", err)
 	}

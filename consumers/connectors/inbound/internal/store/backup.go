@@ -166,8 +166,8 @@ func (r *restorer) add(ctx context.Context, value json.RawMessage) error {
 			ON CONFLICT (name) DO UPDATE SET doubt = excluded.doubt`, l.Inbound, l.Doubt)
 		return err
 	case l.Job == nil && (l.Offsets == nil || len(l.TopicID) != len(Progress{}.TopicID)):
-		return fmt.Errorf("%w: a line of the inbound %.100q has neither offsets nor a job; the records in a backup of "+
-			"an earlier build cannot be restored", event.ErrCorrupt, l.Inbound)
+		return fmt.Errorf("%w: a line of the inbound %.100q has neither offsets nor a job",
+			event.ErrCorrupt, l.Inbound)
 	case l.Job == nil:
 		return r.addInbound(ctx, l)
 	case r.current == nil || r.current.Name != l.Inbound:
