@@ -92,7 +92,7 @@ $(SITE_TOOLS)/installed: tools/site/requirements.txt
 
 # Tests the Helm chart and its README.
 chart:
-	go -C helm test ./...
+	go -C helm/tests test ./...
 
 IMAGE ?= cqrsflow
 VERSION ?= $(shell git describe --tags --always --dirty)

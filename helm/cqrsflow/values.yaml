@@ -1,4 +1,4 @@
-# The table in README.md is generated from this file: in helm/, run go test ./cqrsflow -update.
+# The table in README.md is generated from this file: in a clone of cqrsflow, run go -C helm/tests test -update.
 
 image:
   # Repository of the image.

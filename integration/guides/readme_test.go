@@ -33,6 +33,7 @@ func TestFollowReadme(t *testing.T) {
 		case b.isSource():
 			checkExcerpt(t, b, "../../"+example)
 		case strings.HasPrefix(b.text, "go run ./cmd/cqrsflow dev"): // TestDev starts the shop.
+		case strings.Contains(b.text, "github.com/cqrsflow/cqrsflow"): // TestInstall installs the module.
 		case b.text == "go run -C "+example+" . dev\n":
 			terminal.startDev(t, "")
 		default:

@@ -65,8 +65,8 @@ type project struct {
 	Name string
 	// Version is the version of cqrsflow.
 	Version string
-	// Replace is the path of the cqrsflow clone in go.mod syntax, relative to Dir if possible. It is empty for a
-	// release.
+	// Replace is the path of the cqrsflow clone in go.mod syntax, relative to Dir if possible. It is empty if the
+	// module requires a version.
 	Replace string
 	// ReplaceZstd is the path of the clone's replacement for zstd in C, in the same form.
 	ReplaceZstd string
@@ -109,9 +109,13 @@ func (c *initCmd) Run(env *subcommand.Env) error {
 		return errors.Join(fmt.Errorf("write the module %s: %w", proj.Module, err), undo())
 	}
 
-	fmt.Fprintf(env.Stdout,
-		"The module %s is in %s. See its README.md for the next steps.\n\n  cd %s\n  go test ./...\n  go tool air\n",
-		proj.Module, proj.Dir, proj.Dir)
+	fmt.Fprintf(env.Stdout, "The module %s is in %s. See its README.md for the next steps.\n\n  cd %[2]s\n",
+		proj.Module, proj.Dir)
+	for _, variable := range proj.buildEnv() {
+		fmt.Fprintln(env.Stdout, "  export", variable)
+	}
+
+	fmt.Fprint(env.Stdout, "  go test ./...\n  go tool air\n")
 	return nil
 }
 
@@ -139,16 +143,24 @@ func (c *initCmd) project() (project, error) {
 	name = cmp.Or(name, "app")
 	proj.Name = name[:min(len(name), maxNameLength)]
 
-	// Prefer --source, then the clone that this program was built from, then a clone around the working directory.
+	dir, err := filepath.Abs(proj.Dir)
+	if err != nil {
+		return proj, err
+	}
+
+	proj.IsInClone = findClone(dir) != ""
+
+	// Prefer --source, then the version that `go install MODULE@VERSION` has built, then the clone that this program
+	// was built from, then a clone around the working directory.
+	if built, ok := debug.ReadBuildInfo(); ok && built.Main.Sum != "" && c.Source == "" {
+		proj.Version = built.Main.Version
+		return proj, nil
+	}
+
 	_, thisFile, _, _ := runtime.Caller(0)
 	source := cmp.Or(c.Source, findClone(filepath.Dir(thisFile)), findClone("."))
 	if source == "" {
-		if built, ok := debug.ReadBuildInfo(); ok && built.Main.Sum != "" { // installed with go install …@version
-			proj.Version = built.Main.Version
-			return proj, nil
-		}
-
-		return proj, errors.New("this program was not installed from a release, so the module needs a clone of " +
+		return proj, errors.New("this program was not installed with `go install`, so the module needs a clone of " +
 			"cqrsflow: name it with --source DIR")
 	}
 
@@ -156,13 +168,6 @@ func (c *initCmd) project() (project, error) {
 	if source == "" {
 		return proj, fmt.Errorf("--source %s is not a clone of %s", c.Source, libraryModule)
 	}
-
-	dir, err := filepath.Abs(proj.Dir)
-	if err != nil {
-		return proj, err
-	}
-
-	proj.IsInClone = findClone(dir) != ""
 
 	// Prefer a relative path, which also works for colleagues with the same directory layout. Keep the absolute path if
 	// the new module is below a symbolic link, because ".." would then lead to another directory.
@@ -269,17 +274,28 @@ func (p project) write() error {
 	})
 }
 
-// runGoTools generates the code of the schema, and adds the module's requirements.
+// buildEnv returns the variables that keep the go command from compiling zstd in C, which Pebble imports. A module that
+// uses a clone needs none, because it replaces that library, and so it shares the clone's build cache.
+func (p project) buildEnv() []string {
+	if p.Replace != "" {
+		return nil
+	}
+
+	return []string{"CGO_ENABLED=0"}
+}
+
+// runGoTools generates the code of the schema, adds the module's requirements, and copies the chart.
 func (p project) runGoTools(env *subcommand.Env) error {
 	for _, args := range [][]string{
 		{"run", "-mod=mod", libraryModule + "/cmd/protogo"},
 		{"mod", "tidy"},
 		{"fmt", "./..."},
+		{"tool", "chart"},
 	} {
 		fmt.Fprintln(env.Stderr, "go", strings.Join(args, " "))
 		cmd := exec.CommandContext(env.Ctx, "go", args...)
 		cmd.Dir = p.Dir
-		cmd.Env = append(os.Environ(), "GOWORK=off")
+		cmd.Env = slices.Concat(os.Environ(), p.buildEnv(), []string{"GOWORK=off"})
 		if out, err := cmd.CombinedOutput(); err != nil {
 			if env.Ctx.Err() != nil {
 				return env.Ctx.Err()

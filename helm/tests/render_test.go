@@ -58,9 +58,11 @@ var kinds = map[string]func() any{
 	"keda.sh/v1alpha1 ScaledObject":           func() any { return &scaledObject{} },
 }
 
+const chartDir = "../cqrsflow"
+
 func load(t *testing.T) *chart.Chart {
 	t.Helper()
-	c, err := loader.LoadDir(".")
+	c, err := loader.LoadDir(chartDir)
 	if err != nil {
 		t.Fatal(err)
 	}

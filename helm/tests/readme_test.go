@@ -16,7 +16,7 @@ import (
 
 var update = flag.Bool("update", false, "write README.md from values.yaml")
 
-const readme = "README.md"
+const readme = chartDir + "/README.md"
 
 // The README is generated from the values and their comments.
 func TestReadme(t *testing.T) {
@@ -32,7 +32,7 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Error("README.md does not match values.yaml: in helm/, run go test ./cqrsflow -run TestReadme -update")
+		t.Error("README.md does not match values.yaml: run go -C helm/tests test -run TestReadme -update")
 	}
 }
 
@@ -40,7 +40,7 @@ func TestReadme(t *testing.T) {
 // Secret that they name.
 func TestInstallAsDocumented(t *testing.T) {
 	for file, values := range map[string]func(string) map[string]any{
-		"files/README.head.md": func(text string) map[string]any {
+		chartDir + "/files/README.head.md": func(text string) map[string]any {
 			out := map[string]any{}
 			for _, m := range regexp.MustCompile(`--set (?:'([^']+)'|([^\s\x60]+))`).FindAllStringSubmatch(text, -1) {
 				if err := strvals.ParseInto(m[1]+m[2], out); err != nil {
@@ -92,12 +92,12 @@ func TestInstallAsDocumented(t *testing.T) {
 
 func renderReadme(t *testing.T) []byte {
 	t.Helper()
-	head, err := os.ReadFile("files/README.head.md")
+	head, err := os.ReadFile(chartDir + "/files/README.head.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	b, err := os.ReadFile("values.yaml")
+	b, err := os.ReadFile(chartDir + "/values.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,8 +108,8 @@ func renderReadme(t *testing.T) []byte {
 	}
 
 	out := bytes.NewBuffer(head)
-	out.WriteString("\n## Values\n\n<!-- Generated from values.yaml: go test ./cqrsflow -run TestReadme -update, in " +
-		"helm/ -->\n\n| value | default | |\n|---|---|---|\n")
+	out.WriteString("\n## Values\n\n<!-- Generated from values.yaml: go -C helm/tests test -run TestReadme -update" +
+		" -->\n\n| value | default | |\n|---|---|---|\n")
 	rows(t, out, "", doc.Content[0])
 	return out.Bytes()
 }

@@ -15,7 +15,7 @@ func TestLint(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, m := range lint.AllWithKubeVersion(".", values, "prod", nil).Messages {
+	for _, m := range lint.AllWithKubeVersion(chartDir, values, "prod", nil).Messages {
 		if m.Severity >= support.WarningSev {
 			t.Error(m)
 		}

@@ -1,5 +1,5 @@
 // The chart's tests, in a module of their own: Helm and Kubernetes' types are no business of those who import cqrsflow.
-module github.com/cqrsflow/cqrsflow/helm
+module github.com/cqrsflow/cqrsflow/helm/tests
 
 go 1.26.7
 
