@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the schemas are compared with the latest release
+          fetch-depth: 0 # the release is built from the history
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x # the latest, with all fixes of the standard library

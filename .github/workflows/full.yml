@@ -14,12 +14,14 @@ jobs:
       matrix:
         # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
         part:
-          [release, race, recovery, robustness, takeover, warm-stores, scale-out, keyed, acl, kafka3, three-brokers,
+          [release, upgrade, race, recovery, robustness, takeover, warm-stores, scale-out, keyed, acl, kafka3, three-brokers,
           broker-faults, late-requests,
           erasure, topics, webhooks, jobs, commit, platforms, tiered, clients, browser, backends, long-log, rebuilds,
           soak, random, mutants, peers]
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the release is built from the history
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x

@@ -25,20 +25,17 @@ import (
 
 const modulePath = "github.com/cqrsflow/cqrsflow"
 
-// supportedDirs returns the directories of all packages that an application can import, except for generated packages,
-// examples, and the packages that are importable only for the assembly and for tests.
+// supportedDirs returns the directories of the supported packages, except for the generated ones.
 func supportedDirs(t *testing.T) (dirs []string) {
 	t.Helper()
 	const libraries = `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`
-	excluded := regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/|/(server|enginetest)$`)
 	for _, pkg := range list(t, "-find", "-f", libraries, "./...") {
-		if !excluded.MatchString(pkg) {
+		if IsSupported(pkg) && !strings.Contains(pkg, "/schemas/cqrsflow/") {
 			dirs = append(dirs, path.Join(".", strings.TrimPrefix(pkg, modulePath)))
 		}
 	}
 
-	// The folder topology is importable only because the layout of the repository is fixed.
-	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "topology" })
+	return dirs
 }
 
 // An application has a use for every exported name: a guide or an example shows it, or shows a name that needs it.

@@ -1,3 +1,3 @@
-// Package codecheck has no code, only tests of the repository itself: rules of style for which golangci-lint has no
-// linter, references and links in comments and documents, the supported API, and what an import compiles and links.
+// Package codecheck tests the repository itself: rules of style for which golangci-lint has no linter, references and
+// links in comments and documents, the supported API, and what an import compiles and links.
 package codecheck

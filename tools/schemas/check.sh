@@ -17,11 +17,7 @@ for module in schemas auth/accounts/internal/schemas internal/testkit/schemas ex
   }
 done
 
-against=${SCHEMAS_AGAINST:-$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null || true)}
-if [ -z "$against" ]; then
-  echo 'There is no release (a tag v*) whose data the schemas must read. SCHEMAS_AGAINST=COMMIT compares them with a commit.'
-  exit
-fi
+against=${SCHEMAS_AGAINST:-$(cat integration/release/commit.txt)}
 mkdir "$tmp/old"
 git archive --output "$tmp/old.tar" "$against" schemas auth/accounts/internal/schemas internal/testkit/schemas examples/shop examples/school
 tar -xf "$tmp/old.tar" -C "$tmp/old"

@@ -18,17 +18,14 @@ import (
 
 const module = "github.com/cqrsflow/cqrsflow"
 
+// Module is the path of an example's module.
+const Module = "example.com/shop"
+
 // Build builds the example's program in the empty directory dir and returns the program's path. If includeShop is true,
 // the program also contains the sample shop. Otherwise it is exactly the documented program and, in the slow suites,
 // its tests run first.
 func Build(dir string, includeShop bool) (string, error) {
-	if err := testprogram.RegisterSources(module + "/..."); err != nil {
-		return "", err
-	}
-
-	_, file, _, _ := runtime.Caller(0)
-	root := filepath.Join(filepath.Dir(file), "../../..")
-	if err := os.CopyFS(dir, os.DirFS(filepath.Join(root, "docs/examples/ticket"))); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(root(), "docs/examples/ticket"))); err != nil {
 		return "", err
 	}
 
@@ -50,24 +47,8 @@ func Build(dir string, includeShop bool) (string, error) {
 		}
 	}
 
-	// Copy this module's dependency versions instead of running `go mod tidy`, which would need a network.
-	mod, err := os.ReadFile(filepath.Join(root, "go.mod"))
-	if err != nil {
+	if err := WriteModule(dir); err != nil {
 		return "", err
-	}
-
-	sum, err := os.ReadFile(filepath.Join(root, "go.sum"))
-	if err != nil {
-		return "", err
-	}
-
-	mod = bytes.Replace(mod, []byte("module "+module), []byte("module example.com/shop"), 1)
-	mod = fmt.Appendf(mod, "\nrequire %s v0.0.0\n\nreplace %s => %q\n", module, module, root)
-	mod = fmt.Appendf(mod, "replace github.com/DataDog/zstd => %q\n", filepath.Join(root, "internal/purezstd"))
-	for name, data := range map[string][]byte{"go.mod": mod, "go.sum": sum} {
-		if err := os.WriteFile(filepath.Join(dir, name), data, 0o644); err != nil {
-			return "", err
-		}
 	}
 
 	// Without debug information, linking takes half the time.
@@ -89,4 +70,37 @@ func Build(dir string, includeShop bool) (string, error) {
 	}
 
 	return filepath.Join(dir, "shop"), nil
+}
+
+// WriteModule makes dir a module that requires the cqrsflow of this checkout. It copies the versions of the
+// dependencies instead of running `go mod tidy`, which would need a network.
+func WriteModule(dir string) error {
+	if err := testprogram.RegisterSources(module + "/..."); err != nil {
+		return err
+	}
+
+	mod, err := os.ReadFile(filepath.Join(root(), "go.mod"))
+	if err != nil {
+		return err
+	}
+
+	sum, err := os.ReadFile(filepath.Join(root(), "go.sum"))
+	if err != nil {
+		return err
+	}
+
+	mod = bytes.Replace(mod, []byte("module "+module), []byte("module "+Module), 1)
+	mod = fmt.Appendf(mod, "\nrequire %s v0.0.0\n\nreplace %s => %q\n", module, module, root())
+	mod = fmt.Appendf(mod, "replace github.com/DataDog/zstd => %q\n", filepath.Join(root(), "internal/purezstd"))
+	if err := os.WriteFile(filepath.Join(dir, "go.mod"), mod, 0o644); err != nil {
+		return err
+	}
+
+	return os.WriteFile(filepath.Join(dir, "go.sum"), sum, 0o644)
+}
+
+// root returns the directory of the checkout.
+func root() string {
+	_, file, _, _ := runtime.Caller(0)
+	return filepath.Join(filepath.Dir(file), "../../..")
 }
