@@ -32,7 +32,7 @@ type BankPayment struct {
 	Organisation string    `json:"organisation"`
 	Student      string    `json:"student"`
 	Cents        int32     `json:"cents"`
-	BookedAt     time.Time `json:"bookedAt"`
+	BookedAt     time.Time `json:"bookedAt,omitzero"` // missing while the payment is pending
 }
 
 type receivePaymentCommand = inbound.Command[*schoolv1.ReceivePayment]

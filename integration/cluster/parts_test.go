@@ -58,7 +58,7 @@ func TestCustomParts(t *testing.T) {
 		r.awaitWallet(t, "ada", `"balance":1700`)
 	})
 	t.Run("inbound topic", func(t *testing.T) {
-		const payment = `{"id": "b-1", "organisation": "acme", "student": "ada", "cents": 30}`
+		const payment = `{"id": "b-1", "status": "booked", "organisation": "acme", "student": "ada", "cents": 30}`
 		record := &kgo.Record{Topic: "bank.payments", Key: []byte("ada"), Value: []byte(payment)}
 		if err := kafka.ProduceSync(t.Context(), record).FirstErr(); err != nil {
 			t.Fatal(err)

@@ -99,7 +99,10 @@ func Raw[C proto.Message](
 // any case.
 //
 // A record becomes a dead letter if it has no value, cannot be decoded, or is ambiguous: if it has two members for one
-// field, invalid Unicode, or an integer that a float or an interface would round.
+// field, invalid Unicode, an integer that a float or an interface would round, or 300.00 for an integer.
+//
+// It also becomes a dead letter if the member for a field is missing, or is null for a type that cannot be nil. To make
+// a field optional, use a pointer, or add omitempty or omitzero to its json tag.
 func JSON[V any, C proto.Message](
 	handle func(ctx context.Context, record *kgo.Record, value V) (Command[C], error),
 	commands ...proto.Message,
@@ -109,7 +112,7 @@ func JSON[V any, C proto.Message](
 			return value, errors.New("the value is null")
 		}
 
-		err = strictjson.DecodeForeign(data, &value)
+		err = strictjson.DecodeComplete(data, &value)
 		return value, err
 	})
 }

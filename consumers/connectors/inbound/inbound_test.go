@@ -148,6 +148,8 @@ func TestDecoding(t *testing.T) {
 		"invalid JSON":     {handler: fromJSON, value: []byte(`{"sku": 1}`), wantErr: event.ErrMalformed},
 		"JSON null":        {handler: fromJSON, value: []byte(`null`), wantErr: event.ErrMalformed},
 		"ambiguous JSON":   {handler: fromJSON, value: []byte(`{"sku":"a","SKU":"b"}`), wantErr: event.ErrMalformed},
+		"a renamed member": {handler: fromJSON, value: []byte(`{"article":"cd"}`), wantErr: event.ErrMalformed},
+		"a null member":    {handler: fromJSON, value: []byte(`{"sku":null}`), wantErr: event.ErrMalformed},
 		"protobuf":         {handler: fromProto, value: line, wantID: "cd"},
 		"invalid protobuf": {handler: fromProto, value: []byte{0}, wantErr: event.ErrMalformed},
 		"a tombstone":      {handler: fromProto, wantErr: event.ErrMalformed},

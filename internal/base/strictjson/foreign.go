@@ -11,6 +11,7 @@ import (
 	"math/big"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -39,9 +40,21 @@ var foreignOptions = jsonv2.JoinOptions(
 //     from that of a Go array, and a number whose integer part a floating-point type would round.
 //
 // Unlike json.Unmarshal, it accepts a whole number such as 3.0 or 3e2 for an integer type, as JSON Schema does.
-func DecodeForeign(data []byte, target any) error {
+func DecodeForeign(data []byte, target any) error { return normalizer{}.decode(data, target) }
+
+// DecodeComplete is like [DecodeForeign] for a document that no schema has checked, so the Go type is its schema:
+//
+//   - A field needs a member, unless it is a pointer, or its tag has omitempty or omitzero.
+//   - Only such a field, and a type that can be nil, accepts null.
+//   - An integer type rejects a number with decimal places such as 300.00, which is an amount in a larger unit.
+func DecodeComplete(data []byte, target any) error {
+	return normalizer{isComplete: true}.decode(data, target)
+}
+
+func (n normalizer) decode(data []byte, target any) error {
 	var normalized bytes.Buffer
-	n := normalizer{in: jsontext.NewDecoder(bytes.NewBuffer(data)), out: jsontext.NewEncoder(&normalized)}
+	n.in = jsontext.NewDecoder(bytes.NewBuffer(data))
+	n.out = jsontext.NewEncoder(&normalized)
 	if err := n.copyValue(reflect.TypeOf(target)); err != nil {
 		return err
 	}
@@ -57,6 +70,8 @@ func DecodeForeign(data []byte, target any) error {
 type normalizer struct {
 	in  *jsontext.Decoder
 	out *jsontext.Encoder
+	// isComplete selects the rules of DecodeComplete.
+	isComplete bool
 }
 
 // copyValue copies the next value, which will be decoded into a type. typ is nil for an unknown member.
@@ -80,6 +95,11 @@ func (n normalizer) copyValue(typ reflect.Type) error {
 			"json.Number", n.in.StackPointer(), typ)
 	}
 	if typ != nil && !decodesItself && isInteger(typ) {
+		if n.isComplete && value.Kind() == '0' && HasDecimalPlaces(string(value)) {
+			return fmt.Errorf("the number at %q has decimal places, but %v is an integer; check its unit, or use "+
+				"json.Number", n.in.StackPointer(), typ)
+		}
+
 		value = asInteger(value)
 	}
 
@@ -93,8 +113,9 @@ func (n normalizer) copyContainer(typ reflect.Type) error {
 		return err
 	}
 
+	var given []string // the names of the members of a struct
 	for n.in.PeekKind() != '}' && n.in.PeekKind() != ']' {
-		inner := elementOf(typ)
+		inner := field{typ: elementOf(typ)}
 		if isObject {
 			token, err := n.in.ReadToken()
 			if err != nil {
@@ -103,9 +124,9 @@ func (n normalizer) copyContainer(typ reflect.Type) error {
 
 			name := token.String()
 			if typ.Kind() == reflect.Struct {
-				match := fieldFor(typ, name)
-				name = cmp.Or(match.name, name)
-				inner = match.typ
+				inner = fieldFor(typ, name)
+				name = cmp.Or(inner.name, name)
+				given = append(given, name)
 			}
 			if err := n.out.WriteToken(jsontext.String(name)); err != nil {
 				return fmt.Errorf("the member %q is the second one for the field %s; put the exact name into the "+
@@ -113,12 +134,36 @@ func (n normalizer) copyContainer(typ reflect.Type) error {
 			}
 		}
 
-		if err := n.copyValue(inner); err != nil {
+		isNull := n.in.PeekKind() == 'n'
+		if err := n.copyValue(inner.typ); err != nil {
 			return err
+		}
+		if n.isComplete && isNull && !inner.acceptsNull() {
+			return fmt.Errorf("the value at %q is null; %s", n.in.StackPointer(), howToBeOptional)
 		}
 	}
 
-	return n.copyToken()
+	if err := n.copyToken(); err != nil {
+		return err
+	}
+	if n.isComplete && isObject && typ.Kind() == reflect.Struct {
+		return n.checkRequired(typ, given)
+	}
+
+	return nil
+}
+
+const howToBeOptional = "if it is optional, use a pointer, or add omitempty to the field's json tag"
+
+// checkRequired returns an error if the object that has just ended lacks a member that a struct requires.
+func (n normalizer) checkRequired(typ reflect.Type, given []string) error {
+	for _, f := range fieldsOf(typ) {
+		if !f.isOptional && !slices.Contains(given, f.name) {
+			return fmt.Errorf("the member %q is missing; %s", n.in.StackPointer().AppendToken(f.name), howToBeOptional)
+		}
+	}
+
+	return nil
 }
 
 func (n normalizer) copyToken() error {
@@ -167,6 +212,13 @@ func isRounded(value jsontext.Value, typ reflect.Type) bool {
 func isInteger(typ reflect.Type) bool {
 	zero := reflect.Zero(typ)
 	return zero.CanInt() || zero.CanUint()
+}
+
+// HasDecimalPlaces reports whether a JSON number is written like the amount 300.00. That excludes 300.0 and 3.25e2,
+// which is how many libraries write a whole number of a floating-point type.
+func HasDecimalPlaces(number string) bool {
+	_, fraction, _ := strings.Cut(number, ".")
+	return len(fraction) > 1 && !strings.ContainsAny(fraction, "eE")
 }
 
 // shortNumber matches the numbers for which exact arithmetic is cheap.

@@ -3,6 +3,7 @@ package strictjson
 import (
 	"encoding/json"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -73,6 +74,48 @@ func TestAmbiguousForeignDocumentsAreRejected(t *testing.T) {
 		t.Run(document, func(t *testing.T) {
 			require.ErrorContains(t, DecodeForeign([]byte(document), new(trade)), want)
 		})
+	}
+}
+
+type Remark struct{ Remark string }
+
+type payment struct {
+	origin
+	*Remark
+	Cents   int64                 `json:"cents"`
+	Fee     int64                 `json:"fee,omitempty"`
+	Booked  time.Time             `json:"booked,omitzero"`
+	Refund  *int64                `json:"refund"`
+	Parts   []struct{ Cents int } `json:"parts"`
+	Rates   map[string]int        `json:"rates,omitempty"`
+	Ignored string                `json:"-"`
+}
+
+func TestCompleteDocumentsMayOmitOptionalMembers(t *testing.T) {
+	for _, document := range []string{
+		`{"venue":"x","cents":7,"parts":null}`,
+		`{"venue":"x","cents":7.0,"parts":null,"fee":null,"booked":null,"refund":null,"new":null}`,
+		`{"venue":"x","cents":0.70e1,"parts":null}`,
+	} {
+		var got payment
+		require.NoError(t, DecodeComplete([]byte(document), &got), document)
+		require.Equal(t, payment{origin: origin{Venue: "x"}, Cents: 7}, got, document)
+	}
+}
+
+func TestIncompleteDocumentsAreRejected(t *testing.T) {
+	for document, want := range map[string]string{
+		`{"venue":"x","amountCents":7,"parts":[]}`:              `"/cents" is missing`,
+		`{"venue":"x","Cents":7,"parts":[]}`:                    `"/cents" is missing`,
+		`{"cents":7,"parts":[]}`:                                `"/Venue" is missing`,
+		`{"venue":"x","cents":7}`:                               `"/parts" is missing`,
+		`{"venue":"x","cents":7,"parts":[{"cents":1},{}]}`:      `"/parts/1/Cents" is missing`,
+		`{"venue":"x","cents":null,"parts":[]}`:                 `"/cents" is null`,
+		`{"venue":"x","cents":7,"parts":[null]}`:                `"/parts/0" is null`,
+		`{"venue":"x","cents":7,"parts":[],"rates":{"a":null}}`: `"/rates/a" is null`,
+		`{"venue":"x","cents":300.00,"parts":[]}`:               `"/cents" has decimal places`,
+	} {
+		require.ErrorContains(t, DecodeComplete([]byte(document), new(payment)), want, document)
 	}
 }
 

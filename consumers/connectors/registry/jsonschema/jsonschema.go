@@ -24,8 +24,8 @@ import (
 //
 // For an inbound topic, the schema is the reader's schema: the writer's schema must be a JSON Schema in the registry,
 // but each body is validated against this schema. List the members that the application needs as "required". The body
-// is then decoded as by inbound.JSON. A body becomes a dead letter if it has more than 100 levels, or a number with
-// more than 100 characters or with an exponent of more than three digits.
+// is then decoded as by inbound.JSON, but only the schema says what is required. A body becomes a dead letter if it has
+// more than 100 levels, or a number with more than 100 characters or with an exponent of more than three digits.
 //
 // Only titles are read from the writer's schema. If both schemas have a title, and the titles differ, the record has
 // another type ([registry.ErrOtherType]). Kafka Connect writes the unit of a number as its title, such as
