@@ -137,6 +137,9 @@ func Problems(err error) []*Problem {
 // policyID matches a valid policy ID.
 var policyID = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 
+// lineEnds converts line ends to LF. Cedar's parser knows no other, so a comment would hide all policies after it.
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
 // Parse parses policies and validates them against the vocabulary. Every entity type, action and attribute must exist,
 // and the types must match. A policy must test for an optional attribute before using it, and must be able to apply to
 // at least one request. Each policy needs a unique ID: @id("a-name"). The error joins one *Problem for each mistake.
@@ -145,7 +148,7 @@ func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
 	var problems []*Problem
 	seen := map[string]*cedar.Policy{}
 	for _, src := range sources {
-		list, err := cedar.NewPolicyListFromBytes(src.Name, src.Text)
+		list, err := cedar.NewPolicyListFromBytes(src.Name, []byte(lineEnds.Replace(string(src.Text))))
 		if err != nil {
 			problems = append(problems, syntaxProblem(src, err))
 			continue
