@@ -74,6 +74,7 @@ Every setting can be given as a flag, as an environment variable, or in a YAML f
 Flags take precedence over the environment, the environment over the file, and the file over the default. An unknown key in
 the file, an unknown variable that starts with ` + "`CQRSFLOW_`" +
 		` and a value out of bounds are errors, all reported together.
+So is an empty value for a setting that has a default.
 
 In the file, the dots in a key are levels:
 

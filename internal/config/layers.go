@@ -1,7 +1,10 @@
 package config
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"reflect"
@@ -123,7 +126,7 @@ func (s *Schema) readEnv(environ []string, errs *problems) *layer {
 
 		key, known := keys[short]
 		switch {
-		case known && value != "":
+		case known && (value != "" || s.hasDefault(key)):
 			result.values[key] = value
 		case !known && !slices.Contains(otherEnv, short) && !serviceLinks.MatchString(short):
 			errs.add("the environment variable %s is not a setting%s",
@@ -132,6 +135,13 @@ func (s *Schema) readEnv(environ []string, errs *problems) *layer {
 	}
 
 	return result
+}
+
+// hasDefault reports whether a key belongs to a setting with a default. Only for other settings does an empty value
+// mean the same as no value.
+func (s *Schema) hasDefault(key string) bool {
+	setting := s.find(key)
+	return setting != nil && setting.Default != ""
 }
 
 // quotedByYAML matches the values in errors of the YAML parser. They are redacted, because they may be secrets. For
@@ -173,13 +183,15 @@ func (s *Schema) readFile(path string, errs *problems) *layer {
 			isSetting := slices.Contains(known, key)
 			isSection := slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, key+".") })
 
-			// A setting or a section may be empty, such as "kafka:" with all lines below it commented out.
+			// A section may be empty, such as "kafka:" with all lines below it commented out.
 			isEmpty := value == nil || (isMap && len(children) == 0)
 			switch {
 			case isMap && s.hasCounts(key):
 				result.values[key] = formatCounts(children)
 			case isSetting && isMap:
 				errs.add("%s in %s must be a value, not a map", key, path)
+			case isEmpty && s.hasDefault(key):
+				result.values[key] = ""
 			case isEmpty && (isSetting || isSection):
 				continue
 			case isSetting:
@@ -202,8 +214,37 @@ func readYAML(path string) (map[string]any, error) {
 	}
 
 	var tree map[string]any
-	err = yaml.Unmarshal(text, &tree)
-	return tree, err
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		var document yaml.Node
+		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
+			return tree, nil
+		} else if err != nil {
+			return nil, err
+		}
+
+		keepSpelling(&document)
+		var values map[string]any
+		if err := document.Decode(&values); err != nil {
+			return nil, err
+		}
+
+		if len(tree) == 0 {
+			tree = values
+		} else if len(values) > 0 {
+			return nil, fmt.Errorf("line %d begins a second document; remove the ---", document.Line)
+		}
+	}
+}
+
+// keepSpelling makes the values in a node strings. YAML would read the prefix 007 as 7, and the password 1.10 as 1.1.
+func keepSpelling(node *yaml.Node) {
+	if slices.Contains([]string{"!!int", "!!float", "!!bool", "!!timestamp"}, node.Tag) {
+		node.Tag = "!!str"
+	}
+
+	for _, child := range node.Content {
+		keepSpelling(child)
+	}
 }
 
 // textOf returns a value of a YAML file as the text that a flag would have. The elements of a list are joined with

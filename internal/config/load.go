@@ -41,7 +41,8 @@ type Input struct {
 	Postgres *pgxpool.Config
 	// Flags are the values of the flags that were given, by name without the leading dashes.
 	Flags map[string]string
-	// Environ is the result of os.Environ. An empty value counts as not set, since compose files write it that way.
+	// Environ is the result of os.Environ. An empty value counts as not set, since compose files write it that way,
+	// unless the setting has a default.
 	Environ []string
 	// File is the YAML file that the flag --config names. If it is empty, CQRSFLOW_CONFIG names the file.
 	File string
@@ -108,6 +109,9 @@ func Load(in Input) (*Settings, error) {
 		}
 
 		settings.source[setting.Key] = from
+		if raw == "" && setting.Default != "" && from != FromDev { // usually a variable of a template that was not set
+			errs.add("%s is empty: give it a value, or remove it to use the default, %s", name, setting.Default)
+		}
 		if raw == "" {
 			continue
 		}

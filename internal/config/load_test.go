@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -47,7 +48,7 @@ func TestPrecedence(t *testing.T) {
 	file := write(t, "prefix: from-file\npartitions: 3\nreplication: 1\nkafka:\n  brokers: [a:1, b:2]\n  tls:\n")
 	in := Input{
 		File:    file,
-		Environ: []string{"CQRSFLOW_PREFIX=from-env", "CQRSFLOW_PARTITIONS=4", "CQRSFLOW_REPLICATION=", "HOME=/"},
+		Environ: []string{"CQRSFLOW_PREFIX=from-env", "CQRSFLOW_PARTITIONS=4", "CQRSFLOW_KAFKA_BROKERS=", "HOME=/"},
 		Flags:   map[string]string{"prefix": "from-flag"},
 	}
 	for _, way := range []string{"flag", "CQRSFLOW_CONFIG"} {
@@ -90,6 +91,35 @@ func TestPrecedence(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAnEmptyValueDoesNotSelectTheDefault(t *testing.T) {
+	for want, in := range map[string]Input{
+		"prefix in ":               {File: write(t, "prefix: \nsystem: retail.prod\n")},
+		"log.level in ":            {File: write(t, `log: {level: ""}`)},
+		"CQRSFLOW_PREFIX is empty": {Environ: []string{"CQRSFLOW_PREFIX="}},
+		"--partitions is empty":    {Flags: map[string]string{"partitions": ""}},
+	} {
+		_, err := Load(in)
+
+		require.ErrorContains(t, err, want)
+		require.ErrorContains(t, err, "is empty")
+	}
+}
+
+func TestValuesInTheFileKeepTheirSpelling(t *testing.T) {
+	s, err := Load(Input{File: write(t, "---\nprefix: 007\ndata: 1.10\npartitions: 010\n---\n")})
+
+	require.NoError(t, err)
+	require.Equal(t, "007", s.General.Prefix)
+	require.Equal(t, "1.10", s.General.Data)
+	require.Equal(t, 10, s.Topology.Partitions)
+}
+
+func TestASecondDocumentIsNotIgnored(t *testing.T) {
+	_, err := Load(Input{File: write(t, "partitions: 3\n---\nprefix: shop\n")})
+
+	require.ErrorContains(t, err, "line 2 begins a second document")
 }
 
 func TestFallback(t *testing.T) {
