@@ -1,6 +1,7 @@
 package subcommand
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -230,16 +231,25 @@ func (e *Env) historyLookup(
 }
 
 // readBody returns the command's body from the argument, a file or standard input.
-func (c *Publish) readBody(env *Env) ([]byte, error) {
-	if c.Body == "-" {
-		return io.ReadAll(env.Stdin)
+func (c *Publish) readBody(env *Env) (body []byte, err error) {
+	source := "the argument"
+	switch path, isFile := strings.CutPrefix(c.Body, "@"); {
+	case isFile:
+		source = "the file " + path
+		body, err = os.ReadFile(path)
+	case c.Body == "-":
+		source = "standard input"
+		body, err = io.ReadAll(env.Stdin)
+	default:
+		body = []byte(c.Body)
 	}
 
-	if path, isFile := strings.CutPrefix(c.Body, "@"); isFile {
-		return os.ReadFile(path)
+	// The codec would decode no bytes as a message without fields, although usually the step before has failed.
+	if err == nil && len(bytes.TrimSpace(body)) == 0 {
+		return nil, UsageErrorf("the body in %s is empty; write {} for a command without fields", source)
 	}
 
-	return []byte(c.Body), nil
+	return body, err
 }
 
 // encodeBody converts a command's JSON to protobuf, as the HTTP API does. In JSON, a processor of an older release
