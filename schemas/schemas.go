@@ -34,7 +34,11 @@ func JSON(m proto.Message) ([]byte, error) { return codec.JSON(m) }
 // enum value can be given by its word, its name or its number. Errors wrap [event.ErrMalformed], and are fit for
 // clients.
 func ParseJSON(data []byte, m proto.Message) error {
-	return codec.Unmarshal(codec.ContentTypeJSON, data, m)
+	if err := codec.Unmarshal(codec.ContentTypeJSON, data, m); err != nil {
+		return err
+	}
+
+	return codec.CheckIntegers(codec.ContentTypeJSON, data, m)
 }
 
 // Validate checks a message against the protovalidate rules in its schema, as the command processor does. It returns

@@ -176,6 +176,15 @@ func TestBadRequests(t *testing.T) {
 			field:  "reasons",
 		},
 		{
+			name:   "decimal places in an integer",
+			method: "POST",
+			path:   "/v1/orders/o1/place",
+			body:   `{"lines":[{"quantity":"3.00"}]}`,
+			status: 400,
+			code:   "malformed_request",
+			words:  "no decimal places",
+		},
+		{
 			name:   "unknown field, nested",
 			method: "POST",
 			path:   "/v1/orders/o1/place",

@@ -123,7 +123,11 @@ func (p *Preparer) Prepare(
 // decodeInput decodes and validates the body that the sender has provided. The error is an *event.Rejection.
 func (f *function) decodeInput(body wire.Body) (proto.Message, error) {
 	input := f.Command.New().Interface()
-	if err := codec.Unmarshal(body.ContentType, body.Data, input); err != nil {
+	err := codec.Unmarshal(body.ContentType, body.Data, input)
+	if err == nil {
+		err = codec.CheckIntegers(body.ContentType, body.Data, input)
+	}
+	if err != nil {
 		return nil, &event.Rejection{Code: wire.CodeMalformed, Message: err.Error()}
 	}
 

@@ -108,6 +108,10 @@ func TestInvalidInputDoesNotReachTheFunction(t *testing.T) {
 		})
 	}
 
+	t.Run("decimal places", func(t *testing.T) {
+		_, err := f.prepare(t.Context(), "Book", `{"zone": "a", "priceCents": "0.00"}`)
+		requireRejection(t, err, wire.CodeMalformed)
+	})
 	t.Run("malformed", func(t *testing.T) {
 		_, err := f.prepare(t.Context(), "Book", `{`)
 		requireRejection(t, err, wire.CodeMalformed)

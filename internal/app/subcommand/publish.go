@@ -256,7 +256,7 @@ func (c *Publish) readBody(env *Env) (body []byte, err error) {
 // would take a new field for a misspelt one. Invalid JSON stays as it is, so that its outcome describes the mistake.
 func encodeBody(aggregate *aggregates.Type, commandType string, text []byte) (contentType string, body []byte) {
 	decoded, err := aggregate.Codec.DecodeCommand(commandType, codec.ContentTypeJSON, text)
-	if err != nil {
+	if err != nil || codec.CheckIntegers(codec.ContentTypeJSON, text, decoded.(proto.Message)) != nil {
 		return codec.ContentTypeJSON, text
 	}
 

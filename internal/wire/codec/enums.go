@@ -61,76 +61,26 @@ func replaceEnumWords(data []byte, d protoreflect.MessageDescriptor) []byte {
 		return nil
 	}
 
-	r := wordReplacer{data: data}
-	r.visitMessage(gjson.ParseBytes(data), d, MaxDepth)
-	if r.out == nil {
+	var out []byte // the result for data[:copied]
+	copied := 0
+	scalarVisitor(func(field protoreflect.FieldDescriptor, value gjson.Result) {
+		enum := field.Enum()
+		if enum == nil || value.Type != gjson.String {
+			return
+		}
+		if enum.Values().ByName(protoreflect.Name(value.Str)) != nil {
+			return // already a name
+		}
+
+		if enumValue := ValueOf(enum, value.Str); enumValue != nil {
+			out = append(out, data[copied:value.Index]...)
+			out = strconv.AppendQuote(out, string(enumValue.Name()))
+			copied = value.Index + len(value.Raw)
+		}
+	}).visitMessage(gjson.ParseBytes(data), d, MaxDepth)
+	if out == nil {
 		return nil
 	}
 
-	return append(r.out, data[r.copied:]...)
-}
-
-// wordReplacer holds the progress of replaceEnumWords. out is the result for data[:copied].
-type wordReplacer struct {
-	data   []byte
-	out    []byte
-	copied int
-}
-
-func (r *wordReplacer) visitMessage(object gjson.Result, d protoreflect.MessageDescriptor, levels int) {
-	if levels == 0 || !object.IsObject() || d.ParentFile().Package() == "google.protobuf" {
-		return
-	}
-
-	object.ForEach(func(key, value gjson.Result) bool {
-		field := d.Fields().ByJSONName(key.Str)
-		if field == nil {
-			field = d.Fields().ByTextName(key.Str)
-		}
-		if field == nil {
-			return true
-		}
-
-		switch {
-		case field.IsMap():
-			r.visitElements(value, field.MapValue(), levels)
-		case field.IsList():
-			r.visitElements(value, field, levels)
-		default:
-			r.visitValue(value, field, levels)
-		}
-
-		return true
-	})
-}
-
-func (r *wordReplacer) visitElements(container gjson.Result, field protoreflect.FieldDescriptor, levels int) {
-	container.ForEach(func(_, element gjson.Result) bool {
-		r.visitValue(element, field, levels)
-		return true
-	})
-}
-
-func (r *wordReplacer) visitValue(value gjson.Result, field protoreflect.FieldDescriptor, levels int) {
-	if field.Message() != nil {
-		r.visitMessage(value, field.Message(), levels-1)
-		return
-	}
-
-	enum := field.Enum()
-	if enum == nil || value.Type != gjson.String {
-		return
-	}
-	if enum.Values().ByName(protoreflect.Name(value.Str)) != nil {
-		return // already a name
-	}
-
-	enumValue := ValueOf(enum, value.Str)
-	if enumValue == nil {
-		return
-	}
-
-	r.out = append(r.out, r.data[r.copied:value.Index]...)
-	r.out = strconv.AppendQuote(r.out, string(enumValue.Name()))
-	r.copied = value.Index + len(value.Raw)
+	return append(out, data[copied:]...)
 }

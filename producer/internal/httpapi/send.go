@@ -363,6 +363,10 @@ func (h *Handler) encodeCommand(
 	data []byte,
 ) (contentType string, body []byte, err error) {
 	decoded, err := typ.Codec.DecodeCommand(commandType.Type, codec.ContentTypeJSON, data)
+	if err == nil {
+		err = codec.CheckIntegers(codec.ContentTypeJSON, data, decoded.(proto.Message))
+	}
+
 	switch {
 	case errors.Is(err, event.ErrMalformed):
 		return "", nil, api.Unreadable(err)

@@ -77,7 +77,7 @@ func validBodyOf(rec *kgo.Record, log *aggregates.Type, names *record.Names, buf
 		return nil
 	}
 
-	body, violation, err := decodeAndValidate(log, typ, cmd.Type, contentType, rec.Value)
+	body, violation, err := decodeAndValidate(log, typ, &cmd, contentType, rec.Value)
 	if err != nil || violation != nil {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package processor
 
 import (
+	"cmp"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
@@ -24,7 +25,7 @@ func (h *commandHandler) decodeBody(
 		return h.scratch.validBody.message, nil, nil
 	}
 
-	body, violation, err = decodeAndValidate(part.typ, typ, cmd.Type, contentType, data)
+	body, violation, err = decodeAndValidate(part.typ, typ, cmd, contentType, data)
 	if h.reportIfPanic(part, cmd, "", err) {
 		return nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
 	}
@@ -32,16 +33,17 @@ func (h *commandHandler) decodeBody(
 	return body, violation, err
 }
 
-// decodeAndValidate returns a body and the result of schemaViolation. A panic of the codec becomes an error.
+// decodeAndValidate returns a body and why it is invalid, if it is. A panic of the codec becomes an error.
 func decodeAndValidate(
-	log, typ *aggregates.Type, commandType, contentType string, data []byte,
+	log, typ *aggregates.Type, cmd *wire.Command, contentType string, data []byte,
 ) (body any, violation *event.Rejection, err error) {
 	err = usercode.Catch(func() (err error) {
-		if body, err = typ.Codec.DecodeCommand(commandType, contentType, data); err == nil {
-			violation = schemaViolation(log, typ, body)
+		if body, err = typ.Codec.DecodeCommand(cmd.Type, contentType, data); err != nil {
+			return err
 		}
 
-		return err
+		violation = cmp.Or(schemaViolation(log, typ, body), inputViolation(contentType, data, body))
+		return nil
 	})
 	return body, violation, err
 }
@@ -65,6 +67,20 @@ func schemaViolation(log, typ *aggregates.Type, body any) *event.Rejection {
 			Message: "the command " + wire.BreaksSchema,
 			Fields:  fields,
 		}
+	}
+
+	return nil
+}
+
+// inputViolation returns why a body would not be stored as its sender has meant it, or nil.
+func inputViolation(contentType string, data []byte, body any) *event.Rejection {
+	message, ok := body.(proto.Message)
+	if !ok {
+		return nil
+	}
+
+	if err := codec.CheckIntegers(contentType, data, message); err != nil {
+		return &event.Rejection{Code: wire.CodeMalformed, Message: err.Error()}
 	}
 
 	return nil
