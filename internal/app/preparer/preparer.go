@@ -97,7 +97,7 @@ func (p *Preparer) Prepare(
 	}
 
 	f := p.functions[command.Type]
-	input, err := f.decodeInput(body)
+	input, err := f.decodeInput(command, body)
 	if err != nil {
 		return body, err
 	}
@@ -121,7 +121,7 @@ func (p *Preparer) Prepare(
 }
 
 // decodeInput decodes and validates the body that the sender has provided. The error is an *event.Rejection.
-func (f *function) decodeInput(body wire.Body) (proto.Message, error) {
+func (f *function) decodeInput(command *wire.Command, body wire.Body) (proto.Message, error) {
 	input := f.Command.New().Interface()
 	err := codec.Unmarshal(body.ContentType, body.Data, input)
 	if err == nil {
@@ -131,7 +131,11 @@ func (f *function) decodeInput(body wire.Body) (proto.Message, error) {
 		return nil, &event.Rejection{Code: wire.CodeMalformed, Message: err.Error()}
 	}
 
-	if fields := codec.ValidateUnprepared(input, codec.WordingFor(f.Personal)); len(fields) > 0 {
+	fields := codec.ValidateUnprepared(input, codec.WordingFor(f.Personal))
+	if len(fields) == 0 && command.CausationID == "" { // as in the processor; NUL would break the function's queries
+		fields = codec.FindNUL(body.Data, input)
+	}
+	if len(fields) > 0 {
 		return nil, &event.Rejection{
 			Code:    wire.CodeInvalid,
 			Message: "the command " + wire.BreaksSchema,

@@ -99,6 +99,7 @@ func TestInvalidInputDoesNotReachTheFunction(t *testing.T) {
 		`{}`: "zone",
 		`{"zone": "a", "items": [{}, {}, {}, {}]}`:       "items",
 		`{"zone": "a", "box": {"sku": "much too long"}}`: "box.sku",
+		`{"zone": "a", "items": [{"sku": "\u0000"}]}`:    "items[0].sku",
 	} {
 		t.Run(field, func(t *testing.T) {
 			_, err := f.prepare(t.Context(), "Book", body)

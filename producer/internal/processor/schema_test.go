@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -40,4 +41,20 @@ func TestAnAmountWithDecimalPlacesHasNoEffect(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, wire.CodeMalformed, outcome.Code)
 	require.Contains(t, outcome.Message, "in amount: an integer must have no decimal places")
+}
+
+func TestNULIsRefusedUnlessItComesFromTheLog(t *testing.T) {
+	c := newClassEnv(t)
+	c.startProcessor()
+	enrol := &schoolv1.Enrol{Course: "set ada a\x00"}
+
+	refused := c.expect(wire.CodeInvalid, "acme/pupil/ada", "", enrol)
+	require.Equal(t, []event.FieldError{{Field: "course", Message: "must not contain the character NUL"}},
+		refused.Fields)
+
+	cmd, data := commandFor("acme/pupil/ada", "", enrol)
+	cmd.CausationID = "acme/tally/n/1"
+	reaction, err := c.pub.Do(c.context(time.Minute), cmd, cmd.Aggregate, codec.ContentTypeProtobuf, data)
+	require.NoError(t, err)
+	require.Equal(t, event.Accepted, reaction.Kind, reaction.Message)
 }

@@ -42,7 +42,7 @@ func decodeAndValidate(
 			return err
 		}
 
-		violation = cmp.Or(schemaViolation(log, typ, body), inputViolation(contentType, data, body))
+		violation = cmp.Or(schemaViolation(log, typ, body), inputViolation(cmd, contentType, data, body))
 		return nil
 	})
 	return body, violation, err
@@ -73,7 +73,7 @@ func schemaViolation(log, typ *aggregates.Type, body any) *event.Rejection {
 }
 
 // inputViolation returns why a body would not be stored as its sender has meant it, or nil.
-func inputViolation(contentType string, data []byte, body any) *event.Rejection {
+func inputViolation(cmd *wire.Command, contentType string, data []byte, body any) *event.Rejection {
 	message, ok := body.(proto.Message)
 	if !ok {
 		return nil
@@ -81,6 +81,11 @@ func inputViolation(contentType string, data []byte, body any) *event.Rejection 
 
 	if err := codec.CheckIntegers(contentType, data, message); err != nil {
 		return &event.Rejection{Code: wire.CodeMalformed, Message: err.Error()}
+	}
+
+	// A command that an event has caused may copy NUL from the log, where nobody can correct it.
+	if fields := codec.FindNUL(data, message); fields != nil && cmd.CausationID == "" {
+		return &event.Rejection{Code: wire.CodeInvalid, Message: "the command " + wire.BreaksSchema, Fields: fields}
 	}
 
 	return nil
