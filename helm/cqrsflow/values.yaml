@@ -449,15 +449,15 @@ networkPolicy:
 
 monitoring:
   serviceMonitor:
-    # Create a ServiceMonitor (Prometheus operator).
-    enabled: false
+    # Create a ServiceMonitor: true, false, or auto for a cluster that has the Prometheus operator.
+    enabled: auto
     # How often to scrape.
     interval: 30s
     # Labels that Prometheus selects by.
     labels: {}
   rules:
-    # Create a PrometheusRule with alerts, each with a runbook.
-    enabled: false
+    # Create a PrometheusRule with alerts, each with a runbook: true, false or auto, as above.
+    enabled: auto
     # Labels that Prometheus selects by.
     labels: {}
     # Base URL of the runbooks.

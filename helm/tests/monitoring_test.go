@@ -101,6 +101,38 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
+func TestAlertsAreInstalledIfTheClusterHasTheOperator(t *testing.T) {
+	const scraped = "networkPolicy: {opsFrom: [{podSelector: {}}]}"
+	const off = "monitoring: {serviceMonitor: {enabled: false}, rules: {enabled: false}}"
+	operator := cluster{
+		apis: []string{"monitoring.coreos.com/v1/ServiceMonitor", "monitoring.coreos.com/v1/PrometheusRule"},
+	}
+	for name, c := range map[string]struct {
+		cluster cluster
+		values  string
+		want    bool
+	}{
+		"with the operator": {operator, scraped, true},
+		"without it":        {cluster{}, scraped, false},
+		"turned off":        {operator, off, false},
+	} {
+		files, err := c.cluster.texts(t, least, c.values)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, text := range []string{"kind: ServiceMonitor", "alert: CqrsflowDeadLetters", "alert: CqrsflowNoPods"} {
+			if got := strings.Contains(files["cqrsflow/templates/monitoring.yaml"], text); got != c.want {
+				t.Errorf("%s: the manifests contain %q: %t, want %t", name, text, got, c.want)
+			}
+		}
+	}
+
+	if _, err := operator.texts(t, least); err == nil || !strings.Contains(err.Error(), "networkPolicy.opsFrom") {
+		t.Errorf("got %v, want an error about the network policy, which blocks Prometheus", err)
+	}
+}
+
 // A role without pods has no series. For every role that must have pods, the alert expects the series that the
 // ServiceMonitor creates.
 func TestNoPods(t *testing.T) {

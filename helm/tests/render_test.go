@@ -70,8 +70,19 @@ func load(t *testing.T) *chart.Chart {
 	return c
 }
 
-// texts renders the chart like Helm, including the check against the schema. Later values win.
+// cluster is where the chart is rendered. The zero value is a first install in a cluster without custom resources.
+type cluster struct {
+	apis      []string
+	isUpgrade bool
+}
+
 func texts(t *testing.T, values ...string) (map[string]string, error) {
+	t.Helper()
+	return cluster{}.texts(t, values...)
+}
+
+// texts renders the chart like Helm, including the check against the schema. Later values win.
+func (k cluster) texts(t *testing.T, values ...string) (map[string]string, error) {
 	t.Helper()
 	c := load(t)
 	merged := map[string]any{}
@@ -85,10 +96,12 @@ func texts(t *testing.T, values ...string) (map[string]string, error) {
 	}
 
 	caps := chartutil.DefaultCapabilities.Copy()
+	caps.APIVersions = slices.Concat(caps.APIVersions, k.apis)
 	vals, err := chartutil.ToRenderValues(c, merged, chartutil.ReleaseOptions{
 		Name:      "shop",
 		Namespace: "prod",
-		IsInstall: true,
+		IsInstall: !k.isUpgrade,
+		IsUpgrade: k.isUpgrade,
 	}, caps)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ alert would always fire. */}}
 {{- $absent = append $absent (printf "absent(cqrsflow_ready{namespace=%q,app_kubernetes_io_instance=%q,app_kubernetes_io_component=%q})" $.Release.Namespace $.Release.Name $name) }}
 {{- end }}
 {{- end }}
-{{- if and .Values.monitoring.serviceMonitor.enabled $absent }}
+{{- if and (include "cqrsflow.hasServiceMonitor" .) $absent }}
 CqrsflowNoPods:
   expr: {{ join " or " $absent }}
   for: 5m

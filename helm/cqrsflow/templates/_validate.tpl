@@ -271,7 +271,7 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- if and $values.monitoring.serviceMonitor.enabled $values.networkPolicy.enabled (not $values.networkPolicy.opsFrom) -}}
-{{- fail "monitoring.serviceMonitor is enabled, but the network policy blocks scraping: allow Prometheus in networkPolicy.opsFrom, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]" -}}
+{{- if and (include "cqrsflow.hasServiceMonitor" .root) $values.networkPolicy.enabled (not $values.networkPolicy.opsFrom) -}}
+{{- fail "the chart creates a ServiceMonitor for the Prometheus operator, but the network policy blocks scraping: allow Prometheus in networkPolicy.opsFrom, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}], and set the labels that it selects (docs/guides/monitoring.md), or set monitoring.serviceMonitor.enabled=false" -}}
 {{- end -}}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{- if .Values.monitoring.serviceMonitor.enabled }}
+{{- if include "cqrsflow.hasServiceMonitor" . }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -20,7 +20,7 @@ spec:
       path: /metrics
       interval: {{ .Values.monitoring.serviceMonitor.interval }}
 {{- end }}
-{{- if .Values.monitoring.rules.enabled }}
+{{- if include "cqrsflow.hasRules" . }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
