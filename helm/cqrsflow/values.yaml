@@ -185,7 +185,7 @@ ops:
   tokenKey: token
 
 backup:
-  # When a CronJob runs `cqrsflow backup`, such as "17 * * * *"; never if empty.
+  # When a CronJob runs `cqrsflow backup`, such as "17 * * * *", or never. Required for an install.
   schedule: ""
   # PersistentVolumeClaim for the files, which are in its folder events. Required with a schedule.
   existingClaim: ""

@@ -21,9 +21,9 @@ func valuesOfInit(t *testing.T, name string) string {
 	return values.String()
 }
 
-// The values that `cqrsflow init` writes are enough to install the chart.
+// The values that `cqrsflow init` writes are enough to install the chart, once its user has chosen the backups.
 func TestValuesOfInit(t *testing.T) {
-	rendered, err := texts(t, valuesOfInit(t, "helpdesk"))
+	rendered, err := texts(t, valuesOfInit(t, "helpdesk"), withBackup)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -80,7 +80,7 @@ func secretAt(volumes []corev1.Volume, c corev1.Container, folder string) string
 }
 
 func TestRunbooksFitTheValuesOfInit(t *testing.T) {
-	rendered, err := texts(t, valuesOfInit(t, "helpdesk"))
+	rendered, err := texts(t, valuesOfInit(t, "helpdesk"), withBackup)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,6 +27,7 @@ postgres: {existingSecret: pg}
 elasticsearch: {urls: ["http://es:9200"]}
 ops: {existingSecret: operator}
 principals: {existingSecret: principals}
+backup: {schedule: never}
 `
 
 // object is a rendered object, decoded strictly into its type.

@@ -586,3 +586,8 @@ spec:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 {{- end -}}
+
+{{/* Whether a CronJob makes backups. */}}
+{{- define "cqrsflow.hasBackup" -}}
+{{- if not (has .Values.backup.schedule (list "" "never")) }}yes{{ end -}}
+{{- end -}}

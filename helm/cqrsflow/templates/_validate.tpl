@@ -149,7 +149,7 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- if and $values.console.existingSecret (not (and (hasKey $roles "gateway") (or (hasKey $roles "identity") $values.oidc.providers))) -}}
 {{- fail "console.existingSecret is set, but the console runs in the pods of the role gateway, and its users log in with the role identity or one of oidc.providers: set roles.gateway.enabled=true and roles.identity.enabled=true" -}}
 {{- end -}}
-{{- if $values.backup.schedule -}}
+{{- if include "cqrsflow.hasBackup" .root -}}
 {{- $keysClaim := $values.backup.keysExistingClaim -}}
 {{- if and $values.personalData.existingSecret (not $keysClaim) -}}
 {{- fail "a backup of personal data cannot be restored without its key file: set backup.keysExistingClaim to a second PersistentVolumeClaim (docs/guides/backup.md#personal-data)" -}}
@@ -270,6 +270,9 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- end -}}
+{{- if and .root.Release.IsInstall (not $values.backup.schedule) -}}
+{{- fail "backup.schedule is empty, but Kafka has the only copy of your events: set it to a schedule such as \"17 * * * *\" and backup.existingClaim to a PersistentVolumeClaim (docs/guides/backup.md), or set backup.schedule=never" -}}
 {{- end -}}
 {{- if and (include "cqrsflow.hasServiceMonitor" .root) $values.networkPolicy.enabled (not $values.networkPolicy.opsFrom) -}}
 {{- fail "the chart creates a ServiceMonitor for the Prometheus operator, but the network policy blocks scraping: allow Prometheus in networkPolicy.opsFrom, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}], and set the labels that it selects (docs/guides/monitoring.md), or set monitoring.serviceMonitor.enabled=false" -}}

@@ -1,4 +1,4 @@
-{{- if .Values.backup.schedule }}
+{{- if include "cqrsflow.hasBackup" . }}
 {{- $full := printf "%s-backup" (include "cqrsflow.fullname" .) }}
 {{- $of := dict "root" . "needs" (list "kafka" "postgres") "kafka" .Values.kafka }}
 {{- /* A backup copies the keys of personal data without unwrapping them, so its pod gets no wrapping key. */}}

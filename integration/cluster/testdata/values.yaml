@@ -10,6 +10,7 @@ identity:
   existingSecret: cqrsflow-users
   tokenKeysSecret: cqrsflow-token-keys
   mailFrom: Shop <shop@example.com>
+backup: {schedule: never}
 startWaitSeconds: 300
 defaults:
   replicas: 1
