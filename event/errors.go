@@ -26,6 +26,9 @@ var (
 	// ErrCorrupt means that the log is inconsistent, or differs from data that was read from it earlier. An operator
 	// must investigate.
 	ErrCorrupt = errors.New("corrupt")
+	// ErrInternal means that a command could not be decided because of a bug, such as a panic of its handler. No
+	// business rule has forbidden it. This attempt has had no effect, and the server's log has the cause.
+	ErrInternal = errors.New("internal error")
 	// ErrConfig means that a setting or an option is missing or invalid.
 	ErrConfig = errors.New("configuration")
 )
@@ -37,7 +40,8 @@ type FieldError struct {
 }
 
 // Rejection is the error of a refused command. A command handler creates it with [Reject] if a business rule forbids
-// the command. Clients return it for the other refusals, too: a version conflict, and a denied or invalid command.
+// the command. Clients return it for the other refusals, too: a version conflict, and a denied or invalid command. If
+// the handler has failed, they return [ErrInternal] instead.
 type Rejection struct {
 	// Code is a stable identifier in snake_case for programs, such as "order_already_shipped".
 	Code string

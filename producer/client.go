@@ -125,7 +125,8 @@ func WithAllStates() CommandOption {
 //
 // If the command is refused, the error wraps an [*event.Rejection], and the Result contains the state on which the
 // command was decided. The rejection's code comes from the handler, such as "ticket_not_open", or from the processor,
-// such as [CodeVersionConflict].
+// such as [CodeVersionConflict]. If the handler has failed, for example with a panic, the error is no rejection, and
+// wraps [event.ErrInternal].
 //
 // After [event.ErrInvalid] or [event.ErrUnavailable], this attempt has had no effect. After [event.ErrOutcomeUnknown],
 // it may have had one: retry with the same ID, which is in the Result's CommandID. The first two errors, and a
@@ -353,9 +354,9 @@ func (c *Client[S]) exchange(
 	case c.isReleaseMismatch(&cmd, &outcome):
 		return result, last, outcome.MismatchError()
 	case outcome.Kind != event.Accepted:
-		return result, last, rejectionOf(outcome)
+		return result, last, outcome.Err()
 	case err == nil && events != nil && last.Kind != event.Accepted:
-		return result, last, fmt.Errorf("it was accepted, but not a command that followed: %w", rejectionOf(last))
+		return result, last, fmt.Errorf("it was accepted, but not a command that followed: %w", last.Err())
 	}
 
 	return result, last, err
@@ -437,9 +438,4 @@ func (c *Client[S]) newCommand(ctx context.Context, stream event.StreamID, body 
 	}
 
 	return cmd
-}
-
-// rejectionOf converts a refusal to an error.
-func rejectionOf(o wire.Outcome) *event.Rejection {
-	return &event.Rejection{Code: o.Code, Message: o.Explanation(), Fields: o.Fields}
 }

@@ -105,3 +105,19 @@ func TestAReleaseMismatchIsNoRejection(t *testing.T) {
 	err := send(event.Invalid, wire.CodeUnknownCommand, &orderv1.OrderPaid{})
 	require.ErrorAs(t, err, new(*event.Rejection), "a message that is no command in the sender's release either")
 }
+
+func TestAFailureOfTheHandlerIsNoRejection(t *testing.T) {
+	for _, code := range []string{wire.CodeInternal, wire.CodeStreamUndecodable, wire.CodeOutsideBoundary} {
+		var publisher producer.Publisher
+		outcome := wire.Outcome{Aggregate: "order", Kind: event.Rejected, Code: code}
+		hidden.Set[transport.Transport](&publisher, deciding{outcome: outcome})
+		client, err := producer.NewClient(&publisher, order.Aggregate)
+		require.NoError(t, err)
+
+		result, err := client.Do(t.Context(), "o-1", &orderv1.PayOrder{})
+
+		require.NotErrorAs(t, err, new(*event.Rejection), code)
+		require.ErrorIs(t, err, event.ErrInternal, code)
+		require.Equal(t, code, result.Code)
+	}
+}

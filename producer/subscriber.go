@@ -27,7 +27,7 @@ func errorForSubscriber(caused *causation.Call, kind event.Kind, err error) erro
 		return refusal
 	}
 
-	rejection, isRejection := errors.AsType[*event.Rejection](err)
+	rejection, isRejection := wire.RefusalOf(err)
 	switch {
 	case errors.Is(err, wire.ErrReleaseMismatch) && kind != 0:
 		return caused.Refuse(err)

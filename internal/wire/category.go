@@ -22,7 +22,7 @@ var (
 
 var categories = []error{
 	event.ErrInvalid, event.ErrMalformed, event.ErrUnknownType, event.ErrUndecodable, ErrForeign, event.ErrNotFound,
-	event.ErrUnavailable, event.ErrOutcomeUnknown, ErrFenced, event.ErrCorrupt, event.ErrConfig,
+	event.ErrUnavailable, event.ErrOutcomeUnknown, ErrFenced, event.ErrCorrupt, event.ErrInternal, event.ErrConfig,
 }
 
 // OneCategory returns an error that matches only the outermost category in err, such as [event.ErrUnavailable]. Use it

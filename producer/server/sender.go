@@ -67,7 +67,7 @@ func (s Sender) Publish(
 		return receipt, err
 	}
 
-	return receipt, &event.Rejection{Code: outcome.Code, Message: outcome.Explanation(), Fields: outcome.Fields}
+	return receipt, outcome.Err()
 }
 
 // Enqueue is like Publisher.Enqueue. It returns after the command has been prepared.

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // NewProblem returns an error that becomes a problem with a status and a code of the application.
@@ -50,7 +51,7 @@ func (h *Handler) problemOf(err error, traceID string) error {
 	}
 
 	problem := api.ProblemOf(err)
-	rejection, isRejection := errors.AsType[*event.Rejection](err)
+	rejection, isRejection := wire.RefusalOf(err)
 	isInvalid := errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrMalformed)
 	switch {
 	case isRejection:

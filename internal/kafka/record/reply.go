@@ -31,6 +31,9 @@ type reply struct {
 	Offset    int64 `json:"offset"`
 }
 
+// replyFailed is the outcome of a reply if wire.Outcome.IsFailure. In the log, its kind is event.Rejected.
+const replyFailed = "failed"
+
 // Reply returns the record that tells a service the outcome of its command. It contains no state and no events.
 func Reply(outcome *wire.Outcome, topic string) *kgo.Record {
 	value := reply{
@@ -48,6 +51,10 @@ func Reply(outcome *wire.Outcome, topic string) *kgo.Record {
 		Partition:  outcome.Partition,
 		Offset:     outcome.CommandOffset,
 	}
+	if outcome.IsFailure() {
+		value.Outcome = replyFailed
+	}
+
 	// A sender without permission must not learn whether the stream exists.
 	if outcome.Kind != event.Denied && outcome.Kind != event.Invalid {
 		value.Version = outcome.Version
@@ -101,6 +108,10 @@ func ParseReply(rec *kgo.Record) (wire.Outcome, error) {
 		if outcome.Position, err = event.ParsePosition(value.Position); err != nil {
 			return fail(err)
 		}
+	}
+
+	if value.Outcome == replyFailed {
+		value.Outcome = event.Rejected.String()
 	}
 
 	for kind := event.Accepted; kind <= event.Invalid; kind++ {

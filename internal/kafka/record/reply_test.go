@@ -19,3 +19,13 @@ func TestAReplySaysThatARepetitionWasNotCompared(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, parsed.Uncompared)
 }
+
+func TestAReplyDoesNotCallAPanicARejection(t *testing.T) {
+	reply := record.Reply(&wire.Outcome{Kind: event.Rejected, Code: wire.CodeInternal}, "replies")
+	assert.Contains(t, string(reply.Value), `"outcome":"failed","code":"internal"`)
+
+	parsed, err := record.ParseReply(reply)
+	require.NoError(t, err)
+	assert.Equal(t, event.Rejected, parsed.Kind)
+	assert.True(t, parsed.IsFailure())
+}
