@@ -30,12 +30,13 @@ import (
 // ([principal.Tenant]). Queries with this context have the sender's permissions, and queries with context.Background()
 // fail. The context ends after five seconds.
 //
-// If the function fails, the command is not sent, but an earlier attempt with its ID may have been accepted:
+// If the function returns an error, the command has no effect:
 //
-//   - An error from [event.Reject] reaches the sender with its code and message. Over HTTP, the status is 422.
+//   - An error from [event.Reject] reaches the sender with its code and message. Over HTTP, the status is 422. But the
+//     retry of an accepted command gets the outcome of that command.
 //   - After a timeout, a network error or an error that wraps [event.ErrUnavailable], the sender gets
 //     [event.ErrUnavailable], or the status 503.
-//   - Any other error, and a panic, is logged. The sender gets the code "internal", or the status 500.
+//   - Any other error, and a panic, is logged. The sender gets [event.ErrInternal], or the status 500.
 //     The same applies if the function returns nil, but a prepared field breaks its validation rules.
 //
 // See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/prepare.md for details.

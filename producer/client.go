@@ -129,8 +129,8 @@ func WithAllStates() CommandOption {
 // wraps [event.ErrInternal].
 //
 // After [event.ErrInvalid] or [event.ErrUnavailable], this attempt has had no effect. After [event.ErrOutcomeUnknown],
-// it may have had one: retry with the same ID, which is in the Result's CommandID. The first two errors, and a
-// rejection by cqrsflow.Prepare, say nothing about earlier attempts with that ID.
+// it may have had one: retry with the same ID, which is in the Result's CommandID. The first two errors say
+// nothing about earlier attempts with that ID.
 //
 // During a rolling update, the processor may lack the command, one of its fields, its permission or an event of its
 // stream. That is no rejection: the error wraps [event.ErrUnavailable], and the next release decides a retry.

@@ -51,6 +51,8 @@ type depot struct {
 	servers *datadir.DevFile
 	// price is the price that quote fills in.
 	price atomic.Int32
+	// hasExpired makes quote reject every booking.
+	hasExpired atomic.Bool
 }
 
 // depotPolicy permits everything, so that only the preparation protects the price.
@@ -98,6 +100,10 @@ func runDepot(t *testing.T, policyMode string) *depot {
 
 // quote prepares a booking. Some zones make it misbehave.
 func (d *depot) quote(ctx context.Context, stream event.StreamID, book *freightv1.Book) error {
+	if d.hasExpired.Load() {
+		return event.Reject("quote_expired", "ask for a new quote")
+	}
+
 	switch book.Zone {
 	case "moon":
 		return event.Reject("zone_unknown", "we do not deliver there")
@@ -304,6 +310,7 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 		}
 	}
 	otherFields := func(c *wire.Command) { c.Prepared = "0123456789abcdef" }
+	rejected := func(c *wire.Command) { c.MarkRejected(event.Reject("too_cheap", "no")) }
 	inExperiment := func(c *wire.Command) { c.Variant = "prices=v2" }
 	resent := func(c *wire.Command) {
 		c.Cause = wire.Cause{Reactor: "prices", Event: event.Position{Aggregate: "depot"}, Failures: 1}
@@ -317,6 +324,7 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 		"unsigned":                     {nil, notPrepared},
 		"unsigned, with the header":    {options{claimPrepared}, notPrepared},
 		"signed by a service":          {options{sign(keys, "app", cheap)}, notPrepared},
+		"signed as rejected":           {options{rejected, sign(keys, "app", cheap)}, "too_cheap"},
 		"signed for an experiment":     {options{inExperiment, sign(keys, "app", cheap)}, notPrepared},
 		"resent as a dead letter":      {options{resent, sign(keys, wire.ReactorService, cheap)}, notPrepared},
 		"prepared by another release":  {options{otherFields, sign(keys, "app", cheap)}, notPrepared},
@@ -423,6 +431,34 @@ func TestPrepare(t *testing.T) {
 		requireResponse(t, retry, 200, `"priceCents":100`)
 		require.Equal(t, "true", retry.Header().Get("Idempotent-Replayed"))
 		requireResponse(t, post(d.app, "ada", path, `{"zone": "b"}`, key), 422, wire.CodeCommandIDReused)
+	})
+
+	t.Run("the function cannot reject the retry of an accepted command", func(t *testing.T) {
+		const path, key, body = "/v1/parcels/expired/book", "Idempotency-Key: k-2", `{"zone": "a"}`
+		book := func(id string) (producer.Result[*freightv1.Parcel], error) {
+			return d.parcels.Do(t.Context(), "expired", &freightv1.Book{Zone: "a"}, producer.WithID(id))
+		}
+		requireResponse(t, post(d.app, "ada", path, body, key), 200, `"priceCents":100`)
+		_, err := book("first")
+		require.NoError(t, err)
+
+		d.hasExpired.Store(true)
+		defer d.hasExpired.Store(false)
+		requireResponse(t, post(d.app, "ada", path, body, key), 200, `"priceCents":100`)
+		const line = `{"aggregate":"parcel","id":"expired","command":"book","commandId":"k-2","data":` + body + "}"
+		requireResponse(t, post(d.app, "ada", "/v1/commands", line, "Content-Type: application/x-ndjson"),
+			200, `"replayed":true`)
+		retry, err := book("first")
+		require.NoError(t, err)
+		require.True(t, retry.Replayed)
+
+		const reason = "ask for a new quote"
+		requireResponse(t, post(d.app, "ada", path, body, "Idempotency-Key: new"), 422, reason)
+		requireResponse(t, post(d.app, "ada", path, body, "Idempotency-Key: new", "Prefer: respond-async"), 422, reason)
+		requireResponse(t, post(d.app, "ada", path, `{"zone": "b"}`, key), 422, reason)
+		requireResponse(t, post(d.app, "bea", path, body, key), 422, reason)
+		_, err = book("second")
+		require.ErrorContains(t, err, "quote_expired: "+reason)
 	})
 
 	for zone, want := range map[string]struct {

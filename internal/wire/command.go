@@ -73,6 +73,8 @@ type Command struct {
 	// Prepared identifies the fields of the body that cqrsflow.Prepare has filled in, or is empty. The application's
 	// process sets it, and it counts only if the signature covers it.
 	Prepared string
+	// Rejection is set by MarkRejected. It is not part of the command's record.
+	Rejection *event.Rejection
 	// Policies is the checksum of the sending process's policies, or empty. It permits nothing, and is therefore not
 	// signed: it only turns the code of a denial into CodePoliciesDiffer.
 	Policies string

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -33,8 +34,8 @@ func (s Senders) ForService(name string) Sender {
 
 // Sender prepares commands (see cqrsflow.Prepare), signs them as one principal, and publishes them.
 //
-// A command that is refused while it is prepared is not published. It gets an outcome of the kind event.Invalid,
-// which is not in the log.
+// If the function that prepares a command fails, the command is not published. It gets an outcome of the kind
+// event.Invalid, which is not in the log.
 type Sender struct {
 	publisher PublisherFunc
 	preparer  httpapi.Preparer
@@ -43,8 +44,11 @@ type Sender struct {
 	sender principal.Principal
 }
 
-// Publish is like Publisher.Publish. If the command is refused while it is prepared, the error is an
-// *event.Rejection.
+// rejectionWait limits the wait of Publish, whose callers expect none.
+const rejectionWait = 10 * time.Second
+
+// Publish is like Publisher.Publish. If the command is rejected while it is prepared, Publish waits for the outcome,
+// and returns the *event.Rejection unless the command repeats an accepted one.
 func (s Sender) Publish(
 	ctx context.Context,
 	command wire.Command,
@@ -57,14 +61,24 @@ func (s Sender) Publish(
 	}
 
 	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
-	if err == nil {
+	var outcome wire.Outcome
+	switch {
+	case err != nil:
+		outcome, err = unpublishedOutcome(&command, err)
+	case command.Rejection != nil:
+		waitCtx, cancel := context.WithTimeout(ctx, rejectionWait)
+		defer cancel()
+		outcome, err = publisher.Do(waitCtx, command, aggregate, signed.ContentType, signed.Data)
+	default:
 		return publisher.Publish(ctx, command, aggregate, signed.ContentType, signed.Data)
 	}
 
-	receipt := transport.Receipt{CommandID: command.ID}
-	outcome, err := unpublishedOutcome(&command, err)
-	if err != nil {
+	receipt := transport.Receipt{CommandID: command.ID, Partition: outcome.Partition, Offset: outcome.CommandOffset}
+	if err != nil || outcome.Kind == event.Accepted {
 		return receipt, err
+	}
+	if outcome.IsReleaseMismatch() {
+		return receipt, outcome.MismatchError()
 	}
 
 	return receipt, outcome.Err()
@@ -153,7 +167,7 @@ func (s Sender) prepareAndSign(
 	}
 
 	body, err := s.preparer.Prepare(ctx, s.sender, command, wire.Body{ContentType: contentType, Data: data})
-	if err != nil {
+	if err != nil && !command.MarkRejected(err) {
 		return body, err
 	}
 

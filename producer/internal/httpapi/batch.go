@@ -305,6 +305,7 @@ func (h *Handler) readLine(
 		return sub, err
 	}
 
+	sub.hasKey = input.CommandID != ""
 	if err := h.prepare(ctx, &sub); err != nil {
 		return sub, err
 	}

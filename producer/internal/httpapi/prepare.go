@@ -30,6 +30,9 @@ func (h *Handler) prepare(ctx context.Context, sub *submission) error {
 
 	input := wire.Body{ContentType: sub.contentType, Data: sub.body}
 	body, err := h.cfg.Preparer.Prepare(ctx, principal.FromContext(ctx), &sub.command, input)
+	if sub.hasKey && sub.command.MarkRejected(err) { // Without a key, the command cannot be a retry.
+		return nil
+	}
 	if err != nil {
 		return preparationProblem(sub.command.ID, err)
 	}

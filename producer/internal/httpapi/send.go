@@ -36,7 +36,7 @@ type submission struct {
 	body        []byte
 	// path is the URL path for sending this command by itself. Problems in a batch report it as their instance.
 	path string
-	// hasKey is true for a line of a batch whose sender has chosen the command's ID.
+	// hasKey is true if the sender has chosen the command's ID.
 	hasKey bool
 }
 
@@ -62,7 +62,8 @@ func (h *Handler) Send(call *api.Call) error {
 	if err != nil {
 		return err
 	}
-	if prefer.Async && !prefer.HasWait {
+	// Only a caller who waits gets the message of a rejection by the preparation.
+	if prefer.Async && !prefer.HasWait && sub.command.Rejection == nil {
 		return h.publishOnly(call, sub)
 	}
 
@@ -265,7 +266,7 @@ func (h *Handler) readCommand(call *api.Call, prefer api.Preferences) (submissio
 		return submission{}, err
 	}
 
-	sub := submission{aggregate: typ, path: call.Request.URL.EscapedPath()}
+	sub := submission{aggregate: typ, path: call.Request.URL.EscapedPath(), hasKey: hasKey}
 	sub.command, err = h.newCommand(call, typ, commandType, call.Stream, key, expected, prefer)
 	if err != nil {
 		return sub, err

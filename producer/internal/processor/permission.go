@@ -244,7 +244,7 @@ func (h *commandHandler) lacksPreparation(cmd *wire.Command, commandType *aggreg
 		return false
 	}
 
-	return !signer.signed || cmd.Prepared != commandType.Prepared
+	return !signer.signed || (cmd.Prepared != commandType.Prepared && cmd.MarkedRejection() == nil)
 }
 
 // isUnsigned reports whether a command has neither a signature nor a trusted topic, although policies are enforced.

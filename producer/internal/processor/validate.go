@@ -42,7 +42,8 @@ func decodeAndValidate(
 			return err
 		}
 
-		violation = cmp.Or(schemaViolation(log, typ, body), inputViolation(cmd, contentType, data, body))
+		violation = cmp.Or(
+			cmd.MarkedRejection(), schemaViolation(log, typ, body), inputViolation(cmd, contentType, data, body))
 		return nil
 	})
 	return body, violation, err

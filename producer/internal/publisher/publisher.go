@@ -245,6 +245,7 @@ func (p *KafkaTransport) Do(
 	}
 	results := make(chan result, 1)
 	pending, err := p.send(ctx, &cmd, aggregate, contentType, body, func(o wire.Outcome, err error) {
+		o = cmd.RestoreRejection(o)
 		results <- result{o, err}
 	})
 	if err != nil {
@@ -299,6 +300,7 @@ func (p *KafkaTransport) Enqueue(
 	// The callback can run before send returns, so it waits until stopWatching is set.
 	stopIsSet := make(chan struct{})
 	pending, err := p.send(ctx, &cmd, aggregate, contentType, body, func(o wire.Outcome, err error) {
+		o = cmd.RestoreRejection(o)
 		<-stopIsSet
 		if stopWatching != nil {
 			stopWatching()
