@@ -51,6 +51,8 @@ type Snapshot struct {
 	Version event.Version
 	// RecordedTime is when the event with that version was recorded.
 	RecordedTime time.Time
+	// Assignment is the latest wire.StreamAssignment of the events. Only the history sets it.
+	Assignment string
 	// Omitted is nil unless the state was read as of an effective time, and lacks events before Version.
 	Omitted *Omitted
 }

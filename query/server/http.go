@@ -22,16 +22,21 @@ type HTTPConfig struct {
 	Composites   []compose.Route
 	Reactions    func(e *event.Envelope) []string
 	Now          func() time.Time
+	// Assigner may be nil. SignsCommands is true if the process has keys.
+	Assigner      api.Assigner
+	SignsCommands bool
 }
 
 // HTTPRoutes returns the routes of all queries, and the handler that serves them as live queries.
 func HTTPRoutes(cfg HTTPConfig, service *Service) (documents.Operations, api.LiveHandler) {
 	queries := httpapi.New(httpapi.Config{
-		Server:       cfg.Server,
-		Authenticate: cfg.Authenticate,
-		Streams:      cfg.Streams,
-		Reactions:    cfg.Reactions,
-		Now:          cfg.Now,
+		Server:        cfg.Server,
+		Authenticate:  cfg.Authenticate,
+		Streams:       cfg.Streams,
+		Reactions:     cfg.Reactions,
+		Now:           cfg.Now,
+		Assigner:      cfg.Assigner,
+		SignsCommands: cfg.SignsCommands,
 	}, service)
 
 	routes := configuredRoutes(cfg, service, queries)

@@ -23,6 +23,8 @@ func (x *trials) Assign(_ string, of api.Units) string {
 	return ""
 }
 
+func (x *trials) IsSticky(_, experiment string) bool { return experiment == "ship" }
+
 func withTrials(t *testing.T, changes ...func(*setup)) (*fixture, *trials) {
 	t.Helper()
 	x := &trials{kind: "customer"}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
@@ -41,6 +42,42 @@ func TestPreview(t *testing.T) {
 
 	if len(f.processor.mu.published) > 0 {
 		t.Error("a command was published")
+	}
+}
+
+func TestPreviewUsesTheVariant(t *testing.T) {
+	typ := *aggregates.MustTypeOf(order.Aggregate)
+	variant := func(name string, decide func() error) aggregates.Variant {
+		return aggregates.Variant{
+			Name:   name,
+			Decide: func(wire.Command, any, any) ([]any, error) { return nil, decide() },
+		}
+	}
+	typ.Funcs.Variants = []aggregates.Variant{
+		variant("v1", func() error { return event.Reject("by_default", "no") }),
+		variant("v2", func() error { return event.Reject("by_v2", "no") }),
+		variant("panics", func() error { panic("a bug") }),
+		variant("hangs", func() error { <-t.Context().Done(); return nil }),
+	}
+	f, _ := withTrials(t, func(c *setup) { c.Aggregates = []*aggregates.Type{&typ} })
+
+	for _, c := range []struct {
+		name, ofStream, unit, want string
+	}{
+		{"no unit", "", "", "by_default"},
+		{"the unit's variant", "", "ada", "by_v2"},
+		{"the stream's variant", "ship=v2@ada", "", "by_v2"},
+		{"the stream's variant comes first", "ship=v1@bea", "ada", "by_default"},
+		{"a stopped experiment", "old=v2@ada", "", "by_default"},
+		{"a variant that panics", "ship=panics@ada", "", "by_default"},
+		{"a variant that hangs", "ship=hangs@ada", "", "by_default"},
+	} {
+		f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{}, Version: 1, Assignment: c.ofStream}
+
+		got := f.do(http.MethodGet, "/v1/orders/o1/preview", "", api.UnitHeader, c.unit).want(200).body
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want the code %s", c.name, got, c.want)
+		}
 	}
 }
 

@@ -39,13 +39,15 @@ func (a *API) addRoutes() {
 		Logger:       a.cfg.Logger,
 	}, a.cfg.Reads)
 	queries, serveLive := queryserver.HTTPRoutes(queryserver.HTTPConfig{
-		Server:       a.server,
-		Authenticate: a.cfg.Authenticate,
-		Streams:      a.cfg.Streams,
-		Endpoints:    a.cfg.Endpoints,
-		Composites:   a.cfg.Composites,
-		Reactions:    a.cfg.Reactions,
-		Now:          a.cfg.Now,
+		Server:        a.server,
+		Authenticate:  a.cfg.Authenticate,
+		Streams:       a.cfg.Streams,
+		Endpoints:     a.cfg.Endpoints,
+		Composites:    a.cfg.Composites,
+		Reactions:     a.cfg.Reactions,
+		Now:           a.cfg.Now,
+		Assigner:      a.cfg.Assigner,
+		SignsCommands: a.cfg.Signer != nil,
 	}, a.cfg.Reads)
 	a.server.HandleLive(serveLive)
 	for _, operation := range slices.Concat(singleCommand, queries, otherCommands) {

@@ -58,19 +58,3 @@ type Attempt struct {
 	Assignment    *Assignment `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
 	Events        []EventRef  `json:"events" doc:"The events that the command appended." nullable:"false"`
 }
-
-// Assigner chooses the variant of an experiment that decides a command. It never blocks, and is safe for concurrent
-// use.
-type Assigner interface {
-	// Tries reports whether any command to the aggregate type may get a variant.
-	Tries(aggregate string) bool
-	// Assign returns the assignment of a command as text, or "" for none.
-	Assign(aggregate string, units Units) string
-}
-
-// Units are the IDs by which a command can be assigned a variant. An unknown ID is empty.
-type Units struct {
-	Stream, User string
-	// Customer is a function, because finding the customer requires decoding the command, which is often unnecessary.
-	Customer func() string
-}

@@ -50,10 +50,10 @@ func DescribePreview(builder *Builder, route *api.Route) {
 	for _, t := range builder.cfg.Aggregates {
 		builder.addQuery(route, pathOf(route, t), "preview_"+t.Name, t.Plural, "Preview the commands",
 			fmt.Sprintf("Reports whether the %s would accept each command in its current state. Only commands that "+
-				"the caller may send are listed. Nothing is sent. The default variant decides, also in an "+
-				"experiment.", t.Name),
-			dtoOf[api.PreviewList](builder), []*huma.Param{idParam}, api.CodeNotFound, api.CodeUndecodable,
-			api.CodeIncomplete)
+				"the caller may send are listed. Nothing is sent. In an experiment, the caller's variant "+
+				"decides.", t.Name),
+			dtoOf[api.PreviewList](builder), []*huma.Param{idParam, unitParam}, api.CodeNotFound,
+			api.CodeUndecodable, api.CodeIncomplete)
 	}
 }
 

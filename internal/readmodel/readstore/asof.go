@@ -1,6 +1,7 @@
 package readstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // At is a point in a stream's history. The zero At is the present. At most one field may be set.
@@ -132,6 +134,7 @@ func (h *History) State(
 
 		snapshot.Version = envelope.Version
 		snapshot.RecordedTime = envelope.RecordedTime
+		snapshot.Assignment = cmp.Or(wire.StreamAssignment(envelope), snapshot.Assignment)
 		if cacheable {
 			h.cache.add(typ, address, snapshot)
 		}

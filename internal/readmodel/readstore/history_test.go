@@ -146,6 +146,19 @@ func TestOutcomeOfATransactionHasOnlyTheVariantOfItsTarget(t *testing.T) {
 
 // What happened before a stream was created makes no state. A stream that no event creates begins with the earliest
 // one.
+func TestAStateHasTheLatestAssignmentOfItsStream(t *testing.T) {
+	s, pool := side(t)
+	placed, _ := s.Decide("order", "o1", place("c1", "1.00"), day(0), day(0))
+	placed[0].Variant = "shipping=v2@c1"
+	noted, _ := s.Decide("order", "o1", &orderv1.AnnotateOrder{Text: "unassigned"}, day(1), day(1))
+	s.Apply("history", slices.Concat(placed, noted)...)
+
+	got, err := readstore.NewHistory(pool, nil, shoptest.Types()...).State(t.Context(), "order", "o1", readstore.At{})
+	if err != nil || got.Assignment != "shipping=v2@c1" {
+		t.Errorf("got the assignment %q, %v; want that of the first event", got.Assignment, err)
+	}
+}
+
 func TestStateBeforeTheFirstEvent(t *testing.T) {
 	s, pool := side(t)
 	h := readstore.NewHistory(pool, nil, shoptest.Types()...)

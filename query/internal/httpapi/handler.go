@@ -17,6 +17,9 @@ type Config struct {
 	Authenticate api.Authenticate
 	Streams      *sse.Streams
 	Reactions    func(e *event.Envelope) []string
+	Assigner     api.Assigner
+	// SignsCommands is true if the process has keys.
+	SignsCommands bool
 	// Server routes the requests. A live query uses it to parse its request again, and to report problems.
 	Server *api.Server
 }
@@ -25,6 +28,7 @@ type Config struct {
 type Handler struct {
 	cfg     Config
 	service *service.Service
+	trials  trials
 }
 
 // New returns a Handler that uses the service for permissions and reads.

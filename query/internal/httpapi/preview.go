@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -18,6 +19,11 @@ func (h *Handler) Preview(call *api.Call) error {
 		return err
 	}
 
+	unit, _, err := api.SingleHeader(call.Request.Header, api.UnitHeader)
+	if err := cmp.Or(err, api.CheckUnit(api.UnitHeader, unit)); err != nil {
+		return err
+	}
+
 	snapshot, err := h.service.CurrentState(call.Request.Context(), req, call.PathStream())
 	if err != nil {
 		return err
@@ -25,6 +31,7 @@ func (h *Handler) Preview(call *api.Call) error {
 
 	caller := call.Aggregate.Caller(principal.FromContext(call.Request.Context()))
 	tenant, _ := call.Aggregate.Tenant(call.Request.Context()) // cannot fail: CurrentState has checked the tenant
+	variant := h.variantOf(call, snapshot, unit)
 	list := api.PreviewList{Items: []api.Preview{}}
 	for _, commandType := range call.Aggregate.Commands {
 		if !commandType.Public || !h.service.CanSendTo(caller, commandType, tenant, call.PathStream(), snapshot.State) {
@@ -42,7 +49,8 @@ func (h *Handler) Preview(call *api.Call) error {
 			Time:      h.cfg.Now().UTC(),
 		}
 		preview := api.Preview{Command: commandType.Name, Accepted: true}
-		if rejection := predictRejection(call.Aggregate, commandType, command, snapshot.State); rejection != nil {
+		rejection := h.predictRejection(call.Aggregate, variant, commandType, command, snapshot.State)
+		if rejection != nil {
 			preview.Accepted = false
 			preview.Code = rejection.Code
 			preview.Detail = rejection.Message
@@ -58,8 +66,9 @@ func (h *Handler) Preview(call *api.Call) error {
 // or an empty object if there is no example. It returns nil if the command is not rejected, or if that body is invalid.
 // In the latter case, the decision depends on fields that only the sender can provide. It also returns nil for a
 // command with prepared fields, because the decision depends on these fields.
-func predictRejection(
+func (h *Handler) predictRejection(
 	typ *aggregates.Type,
+	variant string,
 	commandType aggregates.Command,
 	command wire.Command,
 	state any,
@@ -85,6 +94,10 @@ func predictRejection(
 
 	command.ID = "preview"
 	command.RecordedTime = command.Time
+	if rejection, hasDecided := h.trials.decide(typ, variant, command, body, state); hasDecided {
+		return rejection
+	}
+
 	_, err = typ.Decide(command, body, state)
 	rejection, _ = errors.AsType[*event.Rejection](err)
 	return rejection
