@@ -45,6 +45,7 @@ func (c Config) Part(indexes ...Index) cqrsflow.Part {
 		Preflight:  preflight,
 		Open:       open,
 		Doctor:     doctor,
+		Reset:      reset,
 		Settings: config.Section{
 			Title:  "Elasticsearch",
 			About:  "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for search and custom indexes.",

@@ -260,6 +260,32 @@ func describeAbandoned(ctx context.Context, settings *config.Settings, client *e
 	return notes
 }
 
+// reset implements program.Feature.Reset.
+func reset(ctx context.Context, settings *config.Settings) error {
+	if !isConfigured(settings) {
+		return nil
+	}
+
+	client, err := connect(settings)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	store, err := consumerserver.OpenStore(ctx, settings, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+
+	if err := indexing.DeleteKnown(ctx, store.Pool(), client); err != nil {
+		return fmt.Errorf("delete the search indexes: %w; to leave them, reset without %s",
+			err, settings.Name("elasticsearch.url"))
+	}
+
+	return nil
+}
+
 // allIndexes returns an index for each list that can be searched, and the application's indexes.
 func allIndexes(p *program.Program, client *elastic.Client) (indexes []indexing.Index) {
 	for _, list := range p.Lists {

@@ -97,7 +97,7 @@ func prepare(prog *program.Program, host *process.Host) (program.StartServers, e
 
 	return func(ctx context.Context) (notes []string, err error) {
 		if host.Embedding.Reset {
-			if err := s.reset(ctx); err != nil {
+			if err := s.reset(ctx, prog); err != nil {
 				return nil, err
 			}
 		}
@@ -208,19 +208,44 @@ func (s *servers) watch(database *pgserver.Server) {
 }
 
 // reset deletes the data of earlier runs.
-func (s *servers) reset(ctx context.Context) error {
+func (s *servers) reset(ctx context.Context, prog *program.Program) error {
 	if found, _ := datadir.Contents(s.Settings, datadir.Postgres); len(found) > 0 { // datadir.Reset reports the error
-		// A PostgreSQL that outlived its process still has the files open. Starting a new server stops the old one.
-		database, err := s.startPostgres(ctx)
-		if err == nil {
-			err = database.Close()
-		}
-		if err != nil {
-			s.Log.Warn("PostgreSQL could not be stopped before its data is deleted", "error", err)
+		if err := s.resetFeatures(ctx, prog); err != nil {
+			return fmt.Errorf("--reset: %w", err)
 		}
 	}
 
 	return datadir.Reset(s.Settings)
+}
+
+// resetFeatures deletes the data on other servers, which only the database can tell from the data of other
+// installations. Starting the database also stops one that has outlived its process, and still has the files open.
+func (s *servers) resetFeatures(ctx context.Context, prog *program.Program) error {
+	database, err := s.startPostgres(ctx)
+	if err != nil { // A damaged database must not prevent its own reset.
+		s.Log.Warn("PostgreSQL could not be started before its data is deleted", "error", err)
+		return nil
+	}
+
+	s.Settings.Postgres.URL = database.URL()
+	defer func() {
+		s.Settings.Postgres.URL = ""
+		if err := database.Close(); err != nil {
+			s.Log.Warn("PostgreSQL could not be stopped before its data is deleted", "error", err)
+		}
+	}()
+
+	for _, feature := range prog.Features {
+		if feature.Reset == nil {
+			continue
+		}
+
+		if err := feature.Reset(ctx, s.Settings); err != nil {
+			return err
+		}
+	}
+
+	return nil
 }
 
 // checkPrefix returns an error if all topics have another prefix. The read models in the same data directory were

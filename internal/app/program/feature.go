@@ -69,6 +69,8 @@ type Feature struct {
 	// Recovered adapts the feature's state in PostgreSQL to a log that `cqrsflow recover` has recovered. No role is
 	// running. It can be called again for the same loss. The notes are sentences for the operator.
 	Recovered func(context.Context, BackupSystem, LogLoss) (notes []string, err error)
+	// Reset deletes what the feature keeps for a database on other servers, before `dev --reset` deletes that database.
+	Reset func(ctx context.Context, settings *config.Settings) error
 	// ResetAggregates deletes the feature's state for aggregate types whose events `cqrsflow dev` has deleted. No role
 	// is running. After an interruption, it is called again.
 	ResetAggregates func(ctx context.Context, settings *config.Settings, types []string) error

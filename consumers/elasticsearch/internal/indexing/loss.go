@@ -2,6 +2,7 @@ package indexing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -67,19 +68,42 @@ var generatedName = regexp.MustCompile(`^([a-z0-9_]+-[0-9a-f]{8})-[0-9a-f]{8}$`)
 // Abandoned returns the indexes with the client's prefix that the database does not know. A lost database or a
 // forgotten consumer leaves them behind. They are never deleted, because they could belong to another installation.
 func Abandoned(ctx context.Context, db pg.DB, client *elastic.Client) ([]string, error) {
+	_, unknown, err := listIndexes(ctx, db, client)
+	return unknown, err
+}
+
+// DeleteKnown deletes the indexes of a database.
+func DeleteKnown(ctx context.Context, db pg.DB, client *elastic.Client) error {
+	known, _, err := listIndexes(ctx, db, client)
+	for _, name := range known {
+		err = errors.Join(err, client.Delete(ctx, name))
+	}
+
+	return err
+}
+
+// listIndexes returns the generated indexes with the client's prefix, by whether the database knows them.
+func listIndexes(ctx context.Context, db pg.DB, client *elastic.Client) (known, unknown []string, err error) {
 	names, err := client.List(ctx, "")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	rows, _ := db.Query(ctx, `SELECT consumer || '-' || left(id::text, 8) FROM {meta}.consumers`)
-	known, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	consumers, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil && !pg.IsMissing(pg.SQLState(err)) {
-		return nil, readstore.StoreError(ctx, "list the search indexes", err)
+		return nil, nil, readstore.StoreError(ctx, "list the search indexes", err)
 	}
 
-	return slices.DeleteFunc(names, func(name string) bool {
-		match := generatedName.FindStringSubmatch(strings.TrimPrefix(name, client.Name("")))
-		return match == nil || slices.Contains(known, match[1])
-	}), nil
+	for _, name := range names {
+		switch match := generatedName.FindStringSubmatch(strings.TrimPrefix(name, client.Name(""))); {
+		case match == nil:
+		case slices.Contains(consumers, match[1]):
+			known = append(known, name)
+		default:
+			unknown = append(unknown, name)
+		}
+	}
+
+	return known, unknown, nil
 }
