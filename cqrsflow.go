@@ -89,8 +89,9 @@ func List(fields ...string) AggregateOption {
 }
 
 // Search adds full-text search to the [List]. The parameter ?q= finds words, phrases and prefixes in the stream IDs and
-// in the given string fields, up to the first 10,000 words of each stream. The best matches come first, with
-// highlights. The first field has the highest weight. A field can be inside a repeated field, such as "notes.text".
+// in the given string fields. Phrases are found in the first 10,000 words of each stream. The best matches come first,
+// with highlights. The first field has the highest weight. A field can be inside a repeated field, such as
+// "notes.text".
 //
 // Without fields, all string fields are searched. Raise the [ListVersion] when the searched fields change.
 func Search(fields ...string) AggregateOption {

@@ -89,8 +89,8 @@ func (p path) eachInJSON(value gjson.Result, yield func(string)) {
 	}
 }
 
-// Only the first words of a stream are indexed, because a tsvector (PostgreSQL's type for searchable text) stores no
-// word positions after 16,383, and PostgreSQL rejects a tsvector of more than a megabyte.
+// A tsvector (PostgreSQL's type for searchable text) stores no word positions after 16,383, so only the first words of
+// a stream keep their order, which phrases need. PostgreSQL rejects a tsvector of more than a megabyte.
 const (
 	maxWords = 10_000
 	maxBytes = 500_000
@@ -124,16 +124,25 @@ func InJSON(row gjson.Result) Source {
 }
 
 // Words splits a stream's ID and its searched texts into terms. It calls yield first for the ID, and then for each
-// text, in the order of the ranks. yield must not retain terms.
+// text, in the order of the ranks. After maxWords, each distinct term is a text of its own. yield must not retain
+// terms.
 func (l *List) Words(id event.StreamID, source Source, yield func(rank int, terms []fulltext.Token)) {
 	tokens := make([]fulltext.Token, 0, 8)
 	wordsLeft := maxWords
+	hasYielded := map[string]bool{} // the terms after maxWords
 	add := func(rank int, text string) {
 		tokens = fulltext.Tokens(tokens[:0], text)
-		tokens = tokens[:min(len(tokens), wordsLeft)]
-		wordsLeft -= len(tokens)
-		if len(tokens) > 0 {
-			yield(rank, tokens)
+		ordered := min(len(tokens), wordsLeft)
+		wordsLeft -= ordered
+		if ordered > 0 {
+			yield(rank, tokens[:ordered])
+		}
+
+		for i := ordered; i < len(tokens); i++ {
+			if !hasYielded[tokens[i].Term] {
+				hasYielded[tokens[i].Term] = true
+				yield(rank, tokens[i:i+1])
+			}
 		}
 	}
 	add(0, string(id))

@@ -39,9 +39,12 @@ func TestVector(t *testing.T) {
 		t.Errorf("all texts: %s", got)
 	}
 
-	long := all.Vector("o-1", &orderv1.OrderState{Customer: strings.Repeat("word ", 2*maxWords)})
-	if n := strings.Count(long, "'word"); n != maxWords-2 {
+	long := all.Vector("o-1", &orderv1.OrderState{Customer: strings.Repeat("word ", 2*maxWords) + "needle"})
+	if n := strings.Count(long, "'word"); n != maxWords-1 { // without the two of the ID, and one for the rest
 		t.Errorf("%d words of a long text", n)
+	}
+	if !strings.Contains(long, "'needle':") {
+		t.Error("the last word of a long text is missing")
 	}
 
 	if n := len(all.Vector("o-1", &orderv1.OrderState{

@@ -212,6 +212,7 @@ func sortUnsetTimes(t *testing.T, side *Side) {
 func findPhrases(t *testing.T, side *Side) {
 	side.Put("cats", Sale("ada", "1.00", "USD", strings.Repeat("the cat ", 256)+"the printer", ""))
 	side.Put("dogs", Sale("ada", "1.00", "USD", strings.Repeat("a dog ", 4000)+"a a bone", ""))
+	side.Put("long", Sale("ada", "1.00", "USD", strings.Repeat("hay ", 20_000)+"needle", ""))
 	side.Put("brand", Sale("ada", "1.00", "USD", "L'Oréal Paris", "l’écume de l'eau"))
 	side.Put("book", Sale("ada", "1.00", "USD", "The Hitchhiker's Guide", "O'Brien’s big war"))
 	side.Put("plain", Sale("ada", "1.00", "USD", "Loreal", ""))
@@ -228,6 +229,7 @@ func findPhrases(t *testing.T, side *Side) {
 		`"dog a bone"`:         "",
 		`"last words"`:         "tags",
 		`"tag tag"`:            "",
+		"hay needle":           "long",
 		"loreal":               "brand plain",
 		"l'oreal":              "brand plain",
 		"l oreal":              "brand",
