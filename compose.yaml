@@ -121,7 +121,6 @@ services:
       CQRSFLOW_IDENTITY_ISSUER: http://localhost:8080
       # The public keys, to verify access tokens.
       CQRSFLOW_IDENTITY_JWKS_URL: http://identity:8080/.well-known/jwks.json
-      CQRSFLOW_IDENTITY_JWKS_PLAIN_HTTP: "true"
 
   # The public entry point, with the console.
   gateway:

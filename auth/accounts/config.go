@@ -24,9 +24,7 @@ type Config struct {
 	TokenKeys string `key:"identity.token_keys" format:"path" help:"Folder of the Ed25519 keys for access tokens, as PEM files. The key with the greatest name signs; <name>.next.pem only verifies. Read again every 10s."`
 	// JWKS is the URL from which the "gateway" and "api" roles fetch the public keys for access tokens. A process with
 	// the "identity" role does not need it.
-	JWKS string `key:"identity.jwks_url" format:"http" help:"URL from which the roles gateway and api fetch the public keys for access tokens, such as https://shop.example/.well-known/jwks.json. Not needed in a process with the role identity."`
-	// JWKSPlainHTTP allows JWKS to be a plain HTTP URL of another host. Use it only in a network that you trust.
-	JWKSPlainHTTP bool `key:"identity.jwks_plain_http" default:"false" help:"Allow plain HTTP for identity.jwks_url to another host, such as http://identity:8080/.well-known/jwks.json in a cluster. Use it only in a network that you trust: an attacker who can impersonate that host can log in as any user."`
+	JWKS string `key:"identity.jwks_url" format:"http" help:"URL from which the roles gateway and api fetch the public keys for access tokens, such as https://shop.example/.well-known/jwks.json. Plain HTTP needs the same principal.keys as the role identity. Not needed in a process with the role identity."`
 	// Keys encrypt the TOTP secrets (seeds) of second factors, and sign links and refresh tokens. The format is
 	// "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first.
 	Keys string `key:"identity.keys" secret:"true" format:"keys" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first key is used for new values."`

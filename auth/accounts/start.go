@@ -3,7 +3,6 @@ package accounts
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -178,14 +177,8 @@ func openTokens(env *process.Env, cfg *Config) (tokens accessTokens, err error) 
 		env.Group.Go(lifecycle.Last, "signing keys", tokens.folder.Run)
 		keys = tokens.folder
 	case cfg.JWKS != "":
-		keys, err = token.NewRemote(token.RemoteConfig{URL: cfg.JWKS, PlainHTTP: cfg.JWKSPlainHTTP})
-		if errors.Is(err, token.ErrPlainHTTP) {
-			err = fmt.Errorf("%w; in a network that you trust, permit it with %s",
-				err, settings.Name("identity.jwks_plain_http"))
-		}
-
-		if err != nil {
-			return tokens, settings.InvalidValue("identity.jwks_url", err)
+		if keys, err = openRemoteKeys(env, cfg.JWKS); err != nil {
+			return tokens, err
 		}
 	default:
 		return tokens, nil
@@ -214,6 +207,7 @@ func readIdentityConfig(
 	}, []string{"factor", "result"})
 	serviceConfig := identity.Config{
 		Keys:                tokens.folder.Keys,
+		ProofKeys:           proofKeys(env.Settings),
 		Verifier:            tokens.verifier,
 		Accounts:            db,
 		Product:             cfg.Product,

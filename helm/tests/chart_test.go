@@ -162,9 +162,8 @@ func TestIdentity(t *testing.T) {
 	find[corev1.Service](t, objects, "shop-cqrsflow-identity")
 	// Other roles verify tokens with the public keys, which they fetch within the cluster by default.
 	inside := map[string]any{
-		"issuer":          "https://shop.example",
-		"jwks_url":        "http://shop-cqrsflow-identity:80/.well-known/jwks.json",
-		"jwks_plain_http": true,
+		"issuer":   "https://shop.example",
+		"jwks_url": "http://shop-cqrsflow-identity:80/.well-known/jwks.json",
 	}
 	outside := map[string]any{"issuer": "https://shop.example", "jwks_url": "https://id.example:8443/keys"}
 	elsewhere := render(t, users,

@@ -213,9 +213,8 @@ kafka:
 {{- if and (has .name (list "gateway" "api")) .root.Values.identity.issuer -}}
 {{- $verifies := dict "issuer" .root.Values.identity.issuer "jwks_url" .root.Values.identity.jwksURL -}}
 {{- if not .root.Values.identity.jwksURL -}}
-{{- /* Plain http, because pods have no certificates. Only the role identity has the private keys. */ -}}
+{{- /* Plain http, because pods have no certificates. The role identity signs its response with the principals' keys. */ -}}
 {{- $_ := set $verifies "jwks_url" (printf "%s/.well-known/jwks.json" (include "cqrsflow.url" (dict "root" .root "name" "identity"))) -}}
-{{- $_ := set $verifies "jwks_plain_http" true -}}
 {{- end -}}
 {{- $_ := set $config "identity" $verifies -}}
 {{- end -}}

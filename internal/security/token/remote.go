@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -19,13 +20,11 @@ import (
 
 // RemoteConfig configures where the public keys come from.
 type RemoteConfig struct {
-	// URL is the address of the JWKS document. It must use https, unless it is on this host or PlainHTTP is set. Set
+	// URL is the address of the JWKS document. It must use https, unless it is on this host or there are ProofKeys. Set
 	// Issuer instead to find the address with OpenID Connect Discovery.
 	URL, Issuer string
-	// PlainHTTP also permits an http URL on another host, which is fetched directly and never through a proxy. An
-	// attacker who can respond in place of that host can forge any token. Use PlainHTTP only in a private network, such
-	// as the internal network of a cluster.
-	PlainHTTP bool
+	// ProofKeys permit an http URL on another host, whose responses must be signed with one of them (see Prove).
+	ProofKeys secret.Keys
 	// Client defaults to a client that does not follow redirects.
 	Client *http.Client
 	// Now defaults to time.Now.
@@ -54,6 +53,10 @@ const maxDocument = 256 << 10
 // for concurrent use.
 type Remote struct {
 	cfg RemoteConfig
+
+	// needsProof is true for plain HTTP to another host. awaitsProof is true until AwaitProof has finished fetching.
+	needsProof  bool
+	awaitsProof atomic.Bool
 
 	// fetching is a semaphore that is held during a fetch.
 	fetching chan struct{}
@@ -102,7 +105,9 @@ func NewRemote(cfg RemoteConfig) (*Remote, error) {
 		cfg.Now = time.Now
 	}
 
-	return &Remote{cfg: cfg, fetching: make(chan struct{}, 1)}, nil
+	remote := &Remote{cfg: cfg, needsProof: isExposed(u), fetching: make(chan struct{}, 1)}
+	remote.awaitsProof.Store(remote.needsProof)
+	return remote, nil
 }
 
 // check validates the URL of the keys, the issuer or one of the issuer's endpoints. Errors wrap event.ErrConfig.
@@ -112,12 +117,15 @@ func (cfg *RemoteConfig) check(text string) (*url.URL, error) {
 	if !isHTTPURL || u.Host == "" || u.User != nil {
 		return nil, fmt.Errorf("%w: the URL of the keys or of their issuer must be https://<host>/…", event.ErrConfig)
 	}
-	if u.Scheme == "http" && !cfg.PlainHTTP && !isLoopback(u.Hostname()) {
+	if isExposed(u) && cfg.ProofKeys.Empty() {
 		return nil, fmt.Errorf("%w: %w: %s", event.ErrConfig, ErrPlainHTTP, secret.RedactURL(text))
 	}
 
 	return u, nil
 }
+
+// isExposed reports whether somebody on the network could respond in place of a URL's host.
+func isExposed(u *url.URL) bool { return u.Scheme == "http" && !isLoopback(u.Hostname()) }
 
 func isLoopback(host string) bool { return host == "localhost" || host == "127.0.0.1" || host == "::1" }
 
@@ -299,6 +307,11 @@ func (r *Remote) download(ctx context.Context, from string) ([]byte, error) {
 		return nil, err
 	}
 
+	checkProof := func(http.Header, []byte) error { return nil }
+	if r.needsProof {
+		checkProof = addChallenge(req, r.cfg.ProofKeys)
+	}
+
 	req.Header.Set("Accept", "application/jwk-set+json, application/json")
 	res, err := r.cfg.Client.Do(req)
 	if err != nil {
@@ -317,5 +330,5 @@ func (r *Remote) download(ctx context.Context, from string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is larger than %d bytes", from, maxDocument)
 	}
 
-	return doc, nil
+	return doc, checkProof(res.Header, doc)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // jwksServer gives configurable responses, and counts requests.
@@ -252,15 +253,15 @@ func TestRemoteConfiguration(t *testing.T) {
 	}
 }
 
-// Clusters often have no certificates. If permitted, keys are fetched over plain http, but not through a proxy, which
-// could replace them.
+// Clusters often have no certificates. With keys for a proof, the document is fetched over plain http, and not through
+// a proxy.
 func TestPlainHTTPIsPermitted(t *testing.T) {
 	const inside = "http://identity:8080/.well-known/jwks.json"
 	if _, err := NewRemote(RemoteConfig{URL: inside}); !errors.Is(err, ErrPlainHTTP) {
 		t.Errorf("not permitted: %v", err)
 	}
 
-	r, err := NewRemote(RemoteConfig{URL: inside, PlainHTTP: true})
+	r, err := NewRemote(RemoteConfig{URL: inside, ProofKeys: secret.Generate("a")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -271,7 +272,7 @@ func TestPlainHTTPIsPermitted(t *testing.T) {
 
 	if _, err := NewRemote(RemoteConfig{
 		URL:       "ftp://identity/jwks",
-		PlainHTTP: true,
+		ProofKeys: secret.Generate("a"),
 	}); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("ftp: %v", err)
 	}

@@ -63,6 +63,8 @@ type Config struct {
 	Issuer   *token.Issuer
 	Verifier *token.Verifier
 	Keys     func() *token.KeySet
+	// ProofKeys sign the JWKS document for the other roles. They may be empty.
+	ProofKeys secret.Keys
 	// Secrets encrypt the seeds of second factors, and sign the tokens that clients hold. The first key is used for new
 	// values. All processes must have the same keys.
 	Secrets secret.Keys

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // maxBody is the maximum size of a request's body, in bytes.
@@ -362,6 +363,7 @@ func (s *Service) jwks(c *call) error {
 	h := c.w.Header()
 	h.Set("Content-Type", "application/jwk-set+json")
 	h.Set("Cache-Control", "public, max-age=60")
+	token.Prove(h, c.r, s.cfg.ProofKeys, doc)
 	_, _ = c.w.Write(doc) // This fails only if the client has disconnected.
 	return nil
 }
