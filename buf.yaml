@@ -3,6 +3,8 @@ version: v2
 modules:
   - path: schemas
   - path: auth/accounts/internal/schemas
+    breaking: # no application imports these messages, so only their stored forms count
+      use: [WIRE_JSON]
   - path: internal/testkit/schemas
   - path: examples/shop
   - path: examples/school

@@ -71,9 +71,8 @@ type CodeForm struct {
 
 // PasswordForm changes the password.
 type PasswordForm struct {
-	Current          string `json:"current"`
-	New              string `json:"new" doc:"At least 15 characters, or 8 for users with a second factor that a role requires."`
-	EndOtherSessions bool   `json:"endOtherSessions,omitempty" doc:"Whether to end all other sessions."`
+	Current string `json:"current"`
+	New     string `json:"new" doc:"At least 15 characters, or 8 for users with a second factor that a role requires."`
 }
 
 // NewPasswordForm replaces a forgotten password.

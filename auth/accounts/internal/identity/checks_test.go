@@ -126,7 +126,7 @@ func TestASVS_11_4_2_RehashOnLogin(t *testing.T) {
 	c.login(ada, otherPassword).expect(401, "invalid_credentials")
 }
 
-// Changing the password requires the current one. On request, it immediately ends all sessions except this one.
+// Changing the password requires the current one. It immediately ends all sessions except this one.
 func TestASVS_7_4_3_ChangeEndsOtherSessions(t *testing.T) {
 	f, c, _ := newLoggedInFixture(t, options{})
 	elsewhere := f.client()
@@ -136,17 +136,8 @@ func TestASVS_7_4_3_ChangeEndsOtherSessions(t *testing.T) {
 		"new":     otherPassword,
 	}).expect(401, "invalid_credentials")
 	c.post("/v1/auth/password", object{"current": goodPassword, "new": "too short"}).expect(422, "password_too_short")
-	c.post("/v1/auth/password", object{
-		"current":          goodPassword,
-		"new":              otherPassword,
-		"endOtherSessions": false,
-	}).expect(204, "")
 	elsewhere.get("/v1/me").expect(200, "")
-	c.post("/v1/auth/password", object{
-		"current":          otherPassword,
-		"new":              goodPassword,
-		"endOtherSessions": true,
-	}).expect(204, "")
+	c.post("/v1/auth/password", object{"current": goodPassword, "new": otherPassword}).expect(204, "")
 	elsewhere.get("/v1/me").expect(401, "unauthenticated")
 	elsewhere.post("/v1/auth/refresh", object{"refreshToken": elsewhere.refresh}).expect(401, "refresh_token_invalid")
 	c.get("/v1/me").expect(200, "")

@@ -88,15 +88,10 @@ func TestFlow(t *testing.T) {
 	}
 
 	c.post("/v1/auth/password", object{
-		"current":          otherPassword,
-		"new":              "three cranes beside a mill",
-		"endOtherSessions": true,
+		"current": otherPassword,
+		"new":     "three cranes beside a mill",
 	}).expect(401, "invalid_credentials")
-	c.post("/v1/auth/password", object{
-		"current":          goodPassword,
-		"new":              otherPassword,
-		"endOtherSessions": true,
-	}).expect(204, "")
+	c.post("/v1/auth/password", object{"current": goodPassword, "new": otherPassword}).expect(204, "")
 	if n := left(); n != 1 {
 		t.Errorf("%d sessions are left", n)
 	}

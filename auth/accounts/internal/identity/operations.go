@@ -258,8 +258,8 @@ func operationDocs() []apidoc.Operation {
 			Method:  post,
 			Path:    "/v1/auth/password",
 			ID:      "changePassword",
-			Summary: "Change the password",
-			Body:    PasswordForm{Current: examplePassword, New: "nine bells under the pier", EndOtherSessions: true},
+			Summary: "Change the password, and end all your other sessions",
+			Body:    PasswordForm{Current: examplePassword, New: "nine bells under the pier"},
 			Status:  204,
 			Problems: append([]string{
 				"invalid_credentials", "invalid_request", "reauthentication_required",

@@ -54,7 +54,6 @@ func (s *Service) changePassword(c *call) error {
 		Attempt:           attempt.id,
 		CredentialVersion: attempt.state.GetCredentialVersion(),
 		Credential:        newHash,
-		EndOtherSessions:  in.EndOtherSessions,
 		Authentication:    c.caller.authentication(),
 		Origin:            attempt.origin,
 	})

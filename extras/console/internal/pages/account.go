@@ -104,11 +104,8 @@ func (c *call) changeAccount() error {
 			return c.toLogin("gone")
 		}
 	case "password":
-		_, err = c.requestAsUser(http.MethodPost, "/v1/auth/password", map[string]any{
-			"current":          form.Get("current"),
-			"new":              form.Get("new"),
-			"endOtherSessions": form.Get("others") != "",
-		}, nil)
+		_, err = c.requestAsUser(http.MethodPost, "/v1/auth/password",
+			map[string]string{"current": form.Get("current"), "new": form.Get("new")}, nil)
 	case "enrol":
 		_, err = c.requestAsUser(http.MethodPost, "/v1/auth/mfa/totp", nil, &data.Enrolment)
 	case "activate":

@@ -27,9 +27,7 @@ var eventHandlers = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordRehashed) { s.Credential = e.GetCredential() }),
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordChanged) {
 		replacePassword(s, e.GetCredential(), e.GetCredentialVersion(), e.GetChangedAt())
-		if e.GetEndOtherSessions() {
-			endSessions(s, e.GetChangedAt(), e.GetOrigin().GetSession())
-		}
+		endSessions(s, e.GetChangedAt(), e.GetOrigin().GetSession())
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordResetRequested) {
 		s.PasswordResets = slices.DeleteFunc(s.PasswordResets, func(pending *userv1.PendingToken) bool {

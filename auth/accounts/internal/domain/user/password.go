@@ -25,8 +25,8 @@ func (d decision) rehashPassword(c *userv1.RehashPassword) (decider.Events, erro
 	return emit(&userv1.PasswordRehashed{Credential: c.GetCredential(), RehashedAt: d.timestamp})
 }
 
-// changePassword replaces the password. It also completes the attempt in which the current password was verified, so
-// that one attempt permits only one change.
+// changePassword replaces the password, and ends the other sessions. It also completes the attempt in which the current
+// password was verified, so that one attempt permits only one change.
 func (d decision) changePassword(command *userv1.ChangePassword) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
@@ -50,7 +50,6 @@ func (d decision) changePassword(command *userv1.ChangePassword) (decider.Events
 		&userv1.PasswordChanged{
 			Credential:        command.GetCredential(),
 			CredentialVersion: d.state.GetCredentialVersion() + 1,
-			EndOtherSessions:  command.GetEndOtherSessions(),
 			Origin:            proto.CloneOf(command.GetOrigin()),
 			ChangedAt:         d.timestamp,
 		},

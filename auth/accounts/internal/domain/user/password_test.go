@@ -18,7 +18,6 @@ func TestASVS_6_2_3_ChangeNeedsCurrentPassword(t *testing.T) {
 			Attempt:           attempt,
 			CredentialVersion: version,
 			Credential:        "second",
-			EndOtherSessions:  true,
 			Authentication:    authenticatedAt(1, "password"),
 			Origin:            laptop,
 		}
@@ -37,7 +36,6 @@ func TestASVS_6_2_3_ChangeNeedsCurrentPassword(t *testing.T) {
 		&userv1.PasswordChanged{
 			Credential:        "second",
 			CredentialVersion: 2,
-			EndOtherSessions:  true,
 			Origin:            laptop,
 			ChangedAt:         at(4),
 		})

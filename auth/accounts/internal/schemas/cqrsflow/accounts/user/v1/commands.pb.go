@@ -349,8 +349,6 @@ type ChangePassword struct {
 	CredentialVersion int64 `protobuf:"varint,2,opt,name=credential_version,json=credentialVersion,proto3" json:"credential_version,omitempty"`
 	// The argon2id string of the new password; 1 to 4,096 characters.
 	Credential string `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
-	// Whether to end the user's other sessions.
-	EndOtherSessions bool `protobuf:"varint,4,opt,name=end_other_sessions,json=endOtherSessions,proto3" json:"end_other_sessions,omitempty"`
 	// How the caller was authenticated. If the user has a second factor, it must have been used.
 	Authentication *v1.Authentication `protobuf:"bytes,5,opt,name=authentication,proto3" json:"authentication,omitempty"`
 	// Where the request came from. Its session is kept.
@@ -408,13 +406,6 @@ func (x *ChangePassword) GetCredential() string {
 		return x.Credential
 	}
 	return ""
-}
-
-func (x *ChangePassword) GetEndOtherSessions() bool {
-	if x != nil {
-		return x.EndOtherSessions
-	}
-	return false
 }
 
 func (x *ChangePassword) GetAuthentication() *v1.Authentication {
@@ -1364,7 +1355,7 @@ const file_cqrsflow_accounts_user_v1_commands_proto_rawDesc = "" +
 	"credential\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80 R\n" +
 	"credential\x126\n" +
-	"\x12credential_version\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02 \x00R\x11credentialVersion\"\xc7\x03\n" +
+	"\x12credential_version\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02 \x00R\x11credentialVersion\"\xb3\x03\n" +
 	"\x0eChangePassword\x12\x8c\x01\n" +
 	"\aattempt\x18\x01 \x01(\tBr\xbaHo\xba\x01l\n" +
 	"\n" +
@@ -1373,10 +1364,9 @@ const file_cqrsflow_accounts_user_v1_commands_proto_rawDesc = "" +
 	"\n" +
 	"credential\x18\x03 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80 R\n" +
-	"credential\x12,\n" +
-	"\x12end_other_sessions\x18\x04 \x01(\bR\x10endOtherSessions\x12Y\n" +
+	"credential\x12Y\n" +
 	"\x0eauthentication\x18\x05 \x01(\v2).cqrsflow.accounts.type.v1.AuthenticationB\x06\xbaH\x03\xc8\x01\x01R\x0eauthentication\x129\n" +
-	"\x06origin\x18\x06 \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06origin\"\xba\x01\n" +
+	"\x06origin\x18\x06 \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06originJ\x04\b\x04\x10\x05R\x12end_other_sessions\"\xba\x01\n" +
 	"\x14RequestPasswordReset\x12\x1d\n" +
 	"\x05token\x18\x01 \x01(\fB\a\xbaH\x04z\x02h R\x05token\x12H\n" +
 	"\tvalid_for\x18\x02 \x01(\v2\x19.google.protobuf.DurationB\x10\xbaH\r\xc8\x01\x01\xaa\x01\a\"\x03\b\x90\x1c*\x00R\bvalidFor\x129\n" +

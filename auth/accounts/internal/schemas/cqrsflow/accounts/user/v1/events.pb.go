@@ -568,8 +568,6 @@ type PasswordChanged struct {
 	Credential string `protobuf:"bytes,1,opt,name=credential,proto3" json:"credential,omitempty"`
 	// Its version.
 	CredentialVersion int64 `protobuf:"varint,2,opt,name=credential_version,json=credentialVersion,proto3" json:"credential_version,omitempty"`
-	// Whether to end the user's other sessions.
-	EndOtherSessions bool `protobuf:"varint,3,opt,name=end_other_sessions,json=endOtherSessions,proto3" json:"end_other_sessions,omitempty"`
 	// Where the request came from. Its session is kept.
 	Origin *v1.Origin `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`
 	// When it was changed (recorded time).
@@ -620,13 +618,6 @@ func (x *PasswordChanged) GetCredentialVersion() int64 {
 		return x.CredentialVersion
 	}
 	return 0
-}
-
-func (x *PasswordChanged) GetEndOtherSessions() bool {
-	if x != nil {
-		return x.EndOtherSessions
-	}
-	return false
 }
 
 func (x *PasswordChanged) GetOrigin() *v1.Origin {
@@ -1645,16 +1636,15 @@ const file_cqrsflow_accounts_user_v1_events_proto_rawDesc = "" +
 	"credential\x18\x01 \x01(\tR\n" +
 	"credential\x12;\n" +
 	"\vrehashed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"rehashedAt\"\x84\x02\n" +
+	"rehashedAt\"\xf0\x01\n" +
 	"\x0fPasswordChanged\x12\x1e\n" +
 	"\n" +
 	"credential\x18\x01 \x01(\tR\n" +
 	"credential\x12-\n" +
-	"\x12credential_version\x18\x02 \x01(\x03R\x11credentialVersion\x12,\n" +
-	"\x12end_other_sessions\x18\x03 \x01(\bR\x10endOtherSessions\x129\n" +
+	"\x12credential_version\x18\x02 \x01(\x03R\x11credentialVersion\x129\n" +
 	"\x06origin\x18\x04 \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06origin\x129\n" +
 	"\n" +
-	"changed_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\"\xe3\x01\n" +
+	"changed_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAtJ\x04\b\x03\x10\x04R\x12end_other_sessions\"\xe3\x01\n" +
 	"\x16PasswordResetRequested\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\fR\x05token\x129\n" +
 	"\n" +
