@@ -33,8 +33,8 @@ func configureMails(env *process.Env, cfg *Config, service *identity.Config) (er
 
 	mails := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "cqrsflow_mails_total",
-		Help: "Mails of the accounts, by final result: sent, rejected if the server does not accept the recipient, " +
-			"or failed.",
+		Help: "Mails of the accounts, by result: sent, rejected if the server does not accept the recipient, " +
+			"or failed. A failed notice is retried, and counts again.",
 	}, []string{"result"})
 	for _, result := range identity.MailResults {
 		mails.WithLabelValues(result) // An alert only sees the first failure if the series begins with 0.

@@ -3,8 +3,9 @@
 // one row: lock the row, read the clock, decide, and store the result. Nothing else may run inside the transaction,
 // especially not password hashing.
 //
-// The same transaction writes two other tables. The table audit records each change and its actor. The table outbox
-// holds the changes that have not been published to Kafka yet.
+// The same transaction writes three other tables. The table audit records each change and its actor. The table outbox
+// holds the changes that have not been published to Kafka yet, and the table notices those that have not been mailed to
+// their users yet.
 //
 // Accounts are not in the log. The row is the source of truth, so its transactions commit synchronously, in `dev`, too
 // (docs/adr/0030).

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
+	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -126,6 +127,10 @@ func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message)
 	var write pgx.Batch
 	if err := t.queueWrite(ctx, &write, next, events); err != nil {
 		return row, err
+	}
+
+	if before, isUser := proto.Message(row.State).(*userv1.UserState); isUser {
+		queueNotices(&write, id, row.At, before, command, events)
 	}
 
 	write.Queue("COMMIT")

@@ -97,7 +97,6 @@ func (s *Service) confirmAddress(c *call) error {
 		return err
 	case row.State.GetEmail() != c.caller.user.GetEmail():
 		s.cfg.Logger.Info("address changed", "user", token.user)
-		s.notifyOwner(c.caller.user, mail.AddressChanged)
 	}
 
 	return c.writeNoContent()

@@ -94,7 +94,7 @@ type Config struct {
 	Timeout time.Duration
 	// OnAttempt is called with the result of each attempt to authenticate, for metrics. It must not block. Optional.
 	OnAttempt func(factor, result string)
-	// OnMail is called with the final result of each mail, one of MailResults. It must not block. Optional.
+	// OnMail is called with the result of each mail, one of MailResults. It must not block. Optional.
 	OnMail func(result string)
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -75,7 +74,6 @@ func (s *Service) activateTotp(c *call) error {
 	}
 
 	s.logCredentialChange(c, "totp_activated")
-	s.notifyOwner(user, mail.SecondFactorSetUp)
 	return c.writeJSON(http.StatusOK, RecoveryCodes{codes})
 }
 
@@ -90,7 +88,6 @@ func (s *Service) removeTotp(c *call) error {
 	}
 
 	s.logCredentialChange(c, "totp_removed")
-	s.notifyOwner(c.caller.user, mail.SecondFactorRemoved)
 	return c.writeNoContent()
 }
 
@@ -98,11 +95,7 @@ func (s *Service) removeTotp(c *call) error {
 // cannot log in to remove the factor. It removes the factor and ends all sessions of the user.
 func (s *Service) resetFactor(c *call) error {
 	err := s.performOnUser(c, "user reset-factor", "", func(ctx context.Context, id string) error {
-		row, err := s.cfg.Accounts.Users.Do(ctx, id, &userv1.RemoveTotp{})
-		if err == nil {
-			s.notifyOwner(row.State, mail.SecondFactorRemoved)
-		}
-
+		_, err := s.cfg.Accounts.Users.Do(ctx, id, &userv1.RemoveTotp{})
 		return err
 	})
 	if err != nil {
@@ -129,7 +122,6 @@ func (s *Service) replaceRecoveryCodes(c *call) error {
 	}
 
 	s.logCredentialChange(c, "recovery_codes_replaced")
-	s.notifyOwner(c.caller.user, mail.RecoveryCodesReplaced)
 	return c.writeJSON(http.StatusOK, RecoveryCodes{codes})
 }
 

@@ -78,6 +78,8 @@ type fixture struct {
 	mails, notices chan mail.Message
 	verifier       *token.Verifier
 	clockOffset    atomic.Int64
+	// stop ends the background work of all instances, as when their processes stop.
+	stop func()
 }
 
 // startTime is the initial time of a fixture's clock. It is in whole seconds, like the times in access tokens.
@@ -259,7 +261,8 @@ func newFixture(t *testing.T, o options) *fixture {
 			s.Wait()
 		})
 	}
-	t.Cleanup(func() { cancel(); serving.Wait() }) // runs first, as when a process stops
+	f.stop = func() { cancel(); serving.Wait() }
+	t.Cleanup(f.stop) // runs first
 	return f
 }
 

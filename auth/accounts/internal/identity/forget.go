@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -42,7 +41,6 @@ func (s *Service) forgetMe(c *call) error {
 	}
 
 	s.cfg.Logger.Info("user erased at their own request", "user", user, "session", c.caller.Session)
-	s.notifyOwner(c.caller.user, mail.AccountDeleted)
 	// The account is gone, so the client could not retry after an error. If publishing fails here, Service.Run
 	// publishes the erasure later.
 	if err := s.publishChanges(c.ctx, user); err != nil {
@@ -59,6 +57,11 @@ func (s *Service) forgetMe(c *call) error {
 func (s *Service) Forget(ctx context.Context, user string) (Receipt, error) {
 	receipt, err := s.erase(ctx, user)
 	if err != nil {
+		return Receipt{}, err
+	}
+
+	// Unsent notices contain the address. forgetMe keeps them, because its caller may have stolen the account.
+	if err := s.cfg.Accounts.DeleteNoticesOf(ctx, user); err != nil {
 		return Receipt{}, err
 	}
 

@@ -15,7 +15,7 @@ const (
 	mailSent = "sent"
 	// mailRejected means that the recipient's address cannot receive mails. Users cause this with a typo.
 	mailRejected = "rejected"
-	// mailFailed means that a mail was lost for any other reason.
+	// mailFailed means that a mail was not sent for any other reason. A notice is tried again later, and counts again.
 	mailFailed = "failed"
 )
 
@@ -26,13 +26,6 @@ var MailResults = []string{mailSent, mailRejected, mailFailed}
 // because an operator or a stranger can cause a mail.
 func recipientOf(user *userv1.UserState) mail.Recipient {
 	return mail.Recipient{Address: user.GetEmail(), Language: user.GetLanguage()}
-}
-
-// notifyOwner mails a user that their account has changed.
-func (s *Service) notifyOwner(user *userv1.UserState, kind mail.Kind) {
-	s.sendMailLater("notify an owner of a change", func(context.Context) (mail.Message, error) {
-		return s.cfg.Templates.Notice(kind, recipientOf(user))
-	})
 }
 
 // sendMailLater composes and sends a mail after the response, so that the response time reveals nothing. A mail without

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -72,10 +71,6 @@ func (s *Service) mfa(c *call) error {
 		return invalidCode()
 	case err != nil:
 		return err
-	}
-
-	if factor == factorRecovery {
-		s.notifyOwner(attempt.state, mail.RecoveryCodeUsed)
 	}
 
 	// Start the session only after the code is marked as used. A code that is sent many times in parallel then starts

@@ -69,7 +69,6 @@ func (s *Service) changePassword(c *call) error {
 	attempt.report(succeeded)
 	attempt.clearAtSources()
 	s.logCredentialChange(c, "password_changed")
-	s.notifyOwner(c.caller.user, mail.PasswordChanged)
 	return c.writeNoContent()
 }
 
@@ -205,6 +204,5 @@ func (s *Service) confirmReset(c *call) error {
 	}
 
 	s.cfg.Logger.Info("credentials changed", "what", "password_reset", "user", token.user)
-	s.notifyOwner(row.State, mail.PasswordReplaced)
 	return c.writeNoContent()
 }

@@ -89,11 +89,13 @@ func (s *Service) publishChange(ctx context.Context, change accountdb.Change) er
 	return s.cfg.Accounts.MarkSent(ctx, change)
 }
 
-// Run publishes pending changes to Kafka, deletes obsolete rows and measures imported hashes until ctx ends.
+// Run publishes pending changes to Kafka, sends notices, deletes obsolete rows and measures imported hashes until ctx
+// ends.
 func (s *Service) Run(ctx context.Context) error {
-	var measuring sync.WaitGroup
-	defer measuring.Wait()
-	measuring.Go(func() { s.maintainPadding(ctx) })
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { s.maintainPadding(ctx) })
+	running.Go(func() { s.sendNotices(ctx) })
 
 	var lastCleanup time.Time
 	for ctx.Err() == nil {

@@ -26,6 +26,8 @@ type Service struct {
 	// backgroundSlots limits the tasks that continue after a response. mailSlots is a separate limit for mails: an
 	// unresponsive mail server blocks each mail task until its timeout, and logins must not wait for that.
 	backgroundSlots, mailSlots taskSlots
+	// noticeSlots limits the notices that are being sent, so that a backlog of them does not displace other mails.
+	noticeSlots taskSlots
 	// registrationMails and addressChangeMails limit the mails that clients can trigger by entering an address. They
 	// are separate, so that anonymous clients cannot prevent a change of address.
 	registrationMails, addressChangeMails mailLimiter
@@ -74,6 +76,7 @@ func New(cfg Config) (*Service, error) {
 	}
 	s.backgroundSlots = make(taskSlots, maxBackgroundTasks)
 	s.mailSlots = make(taskSlots, maxBackgroundTasks)
+	s.noticeSlots = make(taskSlots, maxConcurrentNotices)
 	s.paddingKnown = make(chan struct{})
 	s.routes = s.routeTable()
 	s.handler = s.newHandler()
@@ -88,6 +91,7 @@ func (s *Service) Wait() {
 	s.backgroundSlots.waitIdle()
 	s.mailSlots.waitIdle()
 	s.backgroundSlots.waitIdle()
+	s.noticeSlots.waitIdle()
 }
 
 // taskSlots is a semaphore that limits concurrent tasks. It holds one element for each running task.

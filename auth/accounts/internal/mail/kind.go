@@ -1,6 +1,9 @@
 package mail
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Kind is the occasion of a mail. Its value is the first part of the file names of its templates.
 type Kind string
@@ -35,6 +38,9 @@ var kinds = []Kind{
 	Register, ChangeAddress, ResetPassword, AddressTaken, PasswordChanged, PasswordReplaced, SecondFactorSetUp,
 	SecondFactorRemoved, RecoveryCodesReplaced, RecoveryCodeUsed, AddressChanged, AccountDeleted,
 }
+
+// Kinds returns all kinds of mails.
+func Kinds() []Kind { return slices.Clone(kinds) }
 
 const (
 	// ConfirmationLifetime is how long the links of Register and ChangeAddress are valid.
