@@ -152,7 +152,8 @@ func importsUsers(d *running) {
 	const hash = "$2y$04$V8IKXQj9/LC2URugz1q3vOvHJgO.l6g2WaidIBUZZDaRXiCDL6cZ2"
 	var lines []string
 	for i := range 210 {
-		lines = append(lines, fmt.Sprintf(`{"email": "u%d@example.org", "name": "U", "passwordHash": %q}`, i, hash))
+		lines = append(lines, fmt.Sprintf(`{"id": "00000000-0000-4000-8000-%012d", "email": "u%[1]d@example.org", `+
+			`"name": "U", "passwordHash": %q}`, i, hash))
 	}
 
 	run := func(input string) (int, string, string) {

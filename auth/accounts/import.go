@@ -20,7 +20,7 @@ const maxReportedLines = 100
 
 type userImportCmd struct {
 	subcommand.OpsFlags
-	File string `arg:"" help:"File with one JSON object per line, or - for standard input. The fields are email, name and passwordHash, and optionally id, roles and language."`
+	File string `arg:"" help:"File with one JSON object per line, or - for standard input. The fields are id, email, name and passwordHash, and optionally roles and language."`
 }
 
 // importLine is a valid line of the file.
@@ -129,7 +129,7 @@ func (l importLine) check(availableRoles []string, seen firstLines) error {
 		return err
 	case seen[user.Email()] != 0:
 		return fmt.Errorf("email: line %d has the same address, if case is ignored", seen[user.Email()])
-	case user.ID != "" && seen[user.ID] != 0:
+	case seen[user.ID] != 0:
 		return fmt.Errorf("id: line %d has the same ID", seen[user.ID])
 	}
 

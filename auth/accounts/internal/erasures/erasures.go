@@ -4,7 +4,8 @@
 // An account is deleted before its erasure event is recorded. If the account still exists when the event arrives, the
 // database was restored from a backup, or a standby that had missed the latest changes took over. In that case, ended
 // sessions may have reappeared too, so the projection ends all sessions. The projection's checkpoint is in the same
-// database, so a restore also moves the checkpoint back, and the projection reads the later erasures again.
+// database, so a restore also moves the checkpoint back, and the projection reads the later erasures again. It also
+// adds the erasure to the accounts' table audit if that lacks it, so that an import does not create the user again.
 //
 // The projection's table is also the [Queue] of users whose personal data in the application's streams must be erased.
 package erasures
@@ -43,6 +44,10 @@ func Spec(names pg.Names) projection.Spec {
 				string(e.Stream), body.GetRecordedAt().AsTime())
 			q.Queue(names.SQL(`WITH back AS (DELETE FROM {accounts}.users WHERE id = $1 RETURNING id)
 				DELETE FROM {accounts}.sessions WHERE EXISTS (SELECT FROM back)`), string(e.Stream))
+			q.Queue(names.SQL(`INSERT INTO {accounts}.audit (at, user_id, event, changed_by)
+				SELECT $2, $1, 'UserErased', ''
+				WHERE NOT EXISTS (SELECT FROM {accounts}.audit WHERE user_id = $1 AND event = 'UserErased')`),
+				string(e.Stream), body.GetRecordedAt().AsTime())
 		}),
 	}}
 }

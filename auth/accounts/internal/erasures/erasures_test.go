@@ -19,7 +19,7 @@ import (
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // If restoring a backup has brought an erased user back, the user is erased again and all sessions end. The erasure of
-// a user who has no row changes no accounts.
+// a user who has no row changes no accounts. Both are recorded in the table audit, where an import looks for them.
 func TestErasuresAreRepeated(t *testing.T) {
 	testmode.RequireServers(t)
 	m := projectiontest.Given(t, erasures.Spec(pg.Names{}))
@@ -34,7 +34,8 @@ func TestErasuresAreRepeated(t *testing.T) {
 	m.When("ada", &userv1.UserErased{AccountVersion: 9}).
 		Then("SELECT id FROM cqrsflow_accounts.users", "bob").
 		Then("SELECT count(*) FROM cqrsflow_accounts.sessions", "0").
-		Then("SELECT user_id FROM cqrsflow_views.erasures ORDER BY user_id", "ada", "eve")
+		Then("SELECT user_id FROM cqrsflow_views.erasures ORDER BY user_id", "ada", "eve").
+		Then("SELECT user_id FROM cqrsflow_accounts.audit WHERE event = 'UserErased' ORDER BY user_id", "ada", "eve")
 }
 
 func insert(t *testing.T, pool *pgxpool.Pool, users ...string) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
@@ -46,7 +45,7 @@ const (
 	ImportCreated = "created"
 	// ImportExists means that an account already has the address or the ID. That account is unchanged.
 	ImportExists = "exists"
-	// ImportErased means that the account with the ID has been erased, so it was not created again.
+	// ImportErased means that the user has been erased since an earlier import, and was not created again.
 	ImportErased = "erased"
 )
 
@@ -93,26 +92,33 @@ func (s *Service) importUsers(c *call) error {
 
 // importUser creates an account, unless it exists or has been erased.
 func (s *Service) importUser(ctx context.Context, imported ImportedUser) (ImportResult, error) {
-	id := imported.ID
-	if id == "" {
-		id = uuid.Must(uuid.NewV7()).String()
-	} else if _, err := s.cfg.Accounts.ErasedAt(ctx, id); !errors.Is(err, event.ErrNotFound) {
+	id, err := s.cfg.Accounts.UserOfImport(ctx, imported.ID)
+	if err != nil {
+		return ImportResult{}, err
+	}
+
+	// The row is read first, so that a concurrent erasure is found by one of the two queries.
+	row, err := s.cfg.Accounts.Users.Get(ctx, id)
+	if err != nil || row.Version > 0 {
+		return ImportResult{ID: id, Status: ImportExists}, err
+	}
+
+	if _, err := s.cfg.Accounts.ErasedAt(ctx, id); !errors.Is(err, event.ErrNotFound) {
 		return ImportResult{ID: id, Status: ImportErased}, err
 	}
 
 	// PostgreSQL would also reject a duplicate address, but would write that address into its log.
 	owner, err := s.findAccount(ctx, imported.Email())
-	if err != nil || owner.exists {
-		return ImportResult{ID: owner.id, Status: ImportExists}, err
+	if err != nil {
+		return ImportResult{}, err
+	}
+	if owner.exists {
+		return ImportResult{ID: owner.id, Status: ImportExists}, s.cfg.Accounts.SkipImport(ctx, imported.ID, owner.id)
 	}
 
 	_, err = s.cfg.Accounts.Users.Do(ctx, id, imported.command)
-	switch rejectionCode(err) {
-	case user.CodeAlreadyRegistered: // The user has changed the address since an earlier import.
-		return ImportResult{ID: id, Status: ImportExists}, nil
-	case codeEmailClaimed: // A concurrent request has just registered the address.
-		owner, err = s.findAccount(ctx, imported.Email())
-		return ImportResult{ID: owner.id, Status: ImportExists}, err
+	if code := rejectionCode(err); code == user.CodeAlreadyRegistered || code == codeEmailClaimed {
+		return s.importUser(ctx, imported) // A concurrent request has just taken the ID or the address.
 	}
 
 	return ImportResult{ID: id, Status: ImportCreated}, err

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -32,7 +33,7 @@ const (
 )
 
 func importLine(email, hash string) object {
-	return object{"email": email, "name": "Imported", "passwordHash": hash}
+	return object{"id": uuid.NewString(), "email": email, "name": "Imported", "passwordHash": hash}
 }
 
 // importUsers sends a batch as an operator, and requires the given status.
@@ -98,6 +99,29 @@ func TestImportChangesNoAccountAndUndoesNoErasure(t *testing.T) {
 	must(t, err)
 	assert.Equal(t, []identity.ImportResult{{ID: bobID, Status: "erased"}}, f.importUsers(200, bob))
 	assert.Empty(t, f.user(bobID).GetEmail())
+}
+
+// Without an ID, a later import could not recognize the user.
+func TestImportRequiresAnID(t *testing.T) {
+	f := newFixture(t, options{})
+	line := importLine(ada, bcryptHash)
+	delete(line, "id")
+	f.importUsers(422, line)
+}
+
+// A user who had registered before the import has another ID than the line. The line still stands for that account.
+func TestImportRemembersTheAccountOfASkippedLine(t *testing.T) {
+	f, c, id := newLoggedInFixture(t, options{})
+	line := importLine(ada, bcryptHash)
+	require.Equal(t, []identity.ImportResult{{ID: id, Status: "exists"}}, f.importUsers(200, line))
+
+	c.post("/v1/me/email", object{"email": newAddress}).expect(202, "")
+	c.post("/v1/auth/email/confirm", object{"token": f.nextToken()}).expect(204, "")
+	assert.Equal(t, []identity.ImportResult{{ID: id, Status: "exists"}}, f.importUsers(200, line), "another address")
+
+	c.send("DELETE", "/v1/me", nil).expect(200, "")
+	assert.Equal(t, []identity.ImportResult{{ID: id, Status: "erased"}}, f.importUsers(200, line))
+	f.client().login(ada, importedPassword).expect(401, "invalid_credentials")
 }
 
 // slowBcrypt makes the verification of bcrypt hashes take at least slowBcryptTime.

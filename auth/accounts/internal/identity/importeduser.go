@@ -27,7 +27,7 @@ type importLine struct {
 
 // ImportedUser is a valid user from another system.
 type ImportedUser struct {
-	// ID is the user's UUID in canonical form, or "" if the user gets a new ID.
+	// ID is the user's UUID in canonical form. A later import recognizes the user only by it.
 	ID      string
 	command *userv1.RegisterUser
 }
@@ -55,8 +55,8 @@ func ParseImportedUser(data json.RawMessage, availableRoles []string) (ImportedU
 	var user ImportedUser
 	if id, err := uuid.Parse(line.ID); err == nil {
 		user.ID = id.String()
-	} else if line.ID != "" {
-		faults = append(faults, "id: must be a UUID")
+	} else {
+		faults = append(faults, "id: must be a UUID that is the same in every export of this user")
 	}
 
 	email, err := normaliseEmail(line.Email)
