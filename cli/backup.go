@@ -18,19 +18,31 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
+// identityKeys is the setting whose keys encrypt the accounts file.
+const identityKeys = "identity.keys"
+
 type backupCmd struct {
 	subcommand.OutputFlags
-	Dir            string              `arg:"" type:"path" help:"Backup directory. If it already contains a backup, an increment with the new events is added."`
-	Verify         bool                `help:"Only verify the files and list the increments. Needs no server."`
-	Final          bool                `help:"The last backup before a migration. All roles must be stopped. Closes the commands topics until 'topology apply --reopen', and exits with 1 if a restore would lose unfinished work."`
-	Without        []string            `name:"without-aggregate" placeholder:"TYPE" help:"Skip the topics of an aggregate type or boundary that was removed from this program."`
-	KeyFile        string              `type:"path" placeholder:"FILE" help:"File for the keys of personal data, outside the backup directory. Each backup replaces it. Required if the program has personal data. With --verify, the file is checked, too."`
-	WithoutKeyFile bool                `help:"Do not save the keys of personal data, because they are saved in another way."`
-	Settings       subcommand.Settings `embed:""`
+	Dir             string              `arg:"" type:"path" help:"Backup directory. If it already contains a backup, an increment with the new events is added."`
+	Verify          bool                `help:"Only verify the files and list the increments. Needs no server."`
+	Final           bool                `help:"The last backup before a migration. All roles must be stopped. Closes the commands topics until 'topology apply --reopen', and exits with 1 if a restore would lose unfinished work."`
+	Without         []string            `name:"without-aggregate" placeholder:"TYPE" help:"Skip the topics of an aggregate type or boundary that was removed from this program."`
+	KeyFile         string              `type:"path" placeholder:"FILE" help:"File for the keys of personal data, outside the backup directory. Each backup replaces it. Required if the program has personal data. With --verify, the file is checked, too."`
+	WithoutKeyFile  bool                `help:"Do not save the keys of personal data, because they are saved in another way."`
+	AccountsFile    string              `type:"path" placeholder:"FILE" help:"File for the user accounts, outside the backup directory. Each backup replaces it. The default is the directory's path followed by .accounts."`
+	WithoutAccounts bool                `help:"Do not save or verify the user accounts."`
+	Settings        subcommand.Settings `embed:""`
+}
+
+// incrementReport describes an increment in the output of the subcommand backup.
+type incrementReport struct {
+	backup.Increment
+	// AccountsFile describes the accounts file that was written or verified. Only the latest increment has it.
+	AccountsFile *program.AccountsFile `json:"accountsFile,omitempty"`
 }
 
 func newBackupCmd(prog *program.Program) backupCmd {
-	return backupCmd{Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres")}
+	return backupCmd{Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", identityKeys)}
 }
 
 func (c *backupCmd) Run(env *subcommand.Env) error {
@@ -62,7 +74,13 @@ func (c *backupCmd) Run(env *subcommand.Env) error {
 			fmt.Fprintln(w, "The keys of personal data were not checked; add --key-file to check them.")
 		}
 
-		printGaps(w, latest)
+		if accounts := latest.AccountsFile; accounts != nil {
+			fmt.Fprintf(w, "The accounts file %s has %s.\n", accounts.Path, countOf(int(accounts.Users), "user"))
+		} else if c.Verify && env.Program.AccountsBackup() != nil {
+			fmt.Fprintln(w, "No accounts file was checked. That needs the file and the setting identity.keys.")
+		}
+
+		printGaps(w, latest.Increment)
 		if c.Final {
 			fmt.Fprintln(w, "The commands topics are closed. `cqrsflow topology apply --reopen` opens them again.")
 		}
@@ -86,35 +104,53 @@ func printGaps(w io.Writer, increment backup.Increment) {
 	}
 }
 
-func (c *backupCmd) keyOptions() backup.KeyOptions {
-	return backup.KeyOptions{File: c.KeyFile, WithoutFile: c.WithoutKeyFile}
+func (c *backupCmd) system(env *subcommand.Env, settings *config.Settings, steps *progress.Steps) backup.System {
+	system := backupSystem(env, settings, steps, backup.KeyOptions{File: c.KeyFile, WithoutFile: c.WithoutKeyFile})
+	system.Accounts = backup.AccountsOptions{File: c.AccountsFile, Without: c.WithoutAccounts}
+	return system
 }
 
 // takeOrVerify returns the new increment or, with --verify, all increments of the backup.
-func (c *backupCmd) takeOrVerify(env *subcommand.Env, steps *progress.Steps) ([]backup.Increment, error) {
+func (c *backupCmd) takeOrVerify(env *subcommand.Env, steps *progress.Steps) ([]incrementReport, error) {
 	if c.Verify {
 		return c.verify(env, steps)
 	}
 
 	increment, err := c.take(env, steps)
-	return []backup.Increment{increment}, err
+	return []incrementReport{increment}, err
 }
 
-func (c *backupCmd) verify(env *subcommand.Env, steps *progress.Steps) ([]backup.Increment, error) {
+func (c *backupCmd) verify(env *subcommand.Env, steps *progress.Steps) (reports []incrementReport, err error) {
 	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return nil, err
 	}
 
-	return backup.Verify(env.Ctx, backupSystem(env, settings, steps, c.keyOptions()), c.Dir)
+	system := c.system(env, settings, steps)
+	increments, err := backup.Verify(env.Ctx, system, c.Dir)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, increment := range increments {
+		reports = append(reports, incrementReport{Increment: increment})
+	}
+
+	// Copies of the folder can be verified where there are no secrets.
+	if c.AccountsFile != "" || settings.Has(identityKeys) {
+		reports[len(reports)-1].AccountsFile, err = backup.VerifyAccounts(system, c.Dir)
+	}
+
+	return reports, err
 }
 
-// take adds an increment to the backup. It reads from the configured servers. If none are configured, it reads from the
-// embedded servers of `cqrsflow dev`, and starts these servers if they are not running.
-func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (_ backup.Increment, err error) {
+// take adds an increment to the backup, and replaces the accounts file. It reads from the configured servers. If none
+// are configured, it reads from the embedded servers of `cqrsflow dev`, and starts these servers if they are not
+// running.
+func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (taken incrementReport, err error) {
 	settings, stop, err := c.Settings.FindOrStart(env, "backup", "kafka.brokers")
 	if err != nil {
-		return backup.Increment{}, err
+		return incrementReport{}, err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 
@@ -123,8 +159,13 @@ func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (_ backup.I
 		take = backup.TakeFinal
 	}
 
-	taken, err := take(env.Ctx, backupSystem(env, settings, steps, c.keyOptions()), c.Dir, c.Without...)
-	return taken, subcommand.WithKafkaHint(explainInterruption(err))
+	system := c.system(env, settings, steps)
+	if taken.Increment, err = take(env.Ctx, system, c.Dir, c.Without...); err != nil {
+		return taken, subcommand.WithKafkaHint(explainInterruption(err))
+	}
+
+	taken.AccountsFile, err = backup.SaveAccounts(env.Ctx, system, c.Dir)
+	return taken, explainInterruption(err)
 }
 
 // explainInterruption replaces context.Canceled, which would be reported as a normal stop, with an error that explains
@@ -160,6 +201,7 @@ type restoreFlags struct {
 	RenameAggregate  map[string]string `placeholder:"OLD=NEW" mapsep:"," help:"Restore the streams of an aggregate type under the name that it has in this program."`
 	KeyFile          string            `type:"path" placeholder:"FILE" help:"The latest key file of the backup, with the keys of personal data."`
 	AcceptLostKeys   bool              `help:"Restore events whose keys are missing. Their personal fields read as empty."`
+	AccountsFile     string            `type:"path" placeholder:"FILE" help:"The latest accounts file of the backup. Without this flag, restore reads the file beside the backup directory, and dev reads none."`
 }
 
 func (f restoreFlags) keyOptions() backup.KeyOptions {
@@ -189,13 +231,14 @@ type restoreCmd struct {
 	restoreFlags
 	Path            string              `arg:"" type:"path" help:"A backup directory, or the events of another event store as a JSON Lines file or a directory of such files."`
 	EmptyReadModels bool                `help:"Empty the read models in PostgreSQL that were built from the previous log, so that they are rebuilt. User accounts are kept."`
+	WithoutAccounts bool                `help:"Do not restore the user accounts."`
 	Settings        subcommand.Settings `embed:""`
 }
 
 func newRestoreCmd(prog *program.Program) restoreCmd {
 	return restoreCmd{
 		Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
-			"Schemas", "personaldata", "Operator"),
+			"Schemas", "personaldata", identityKeys, "Operator"),
 	}
 }
 
@@ -223,7 +266,9 @@ func (c *restoreCmd) Run(env *subcommand.Env) error {
 
 	options.EmptyReadModels = c.EmptyReadModels
 	steps := progress.New(env.Stderr).Steps()
-	restorer := backup.NewRestorer(backupSystem(env, settings, steps, c.keyOptions()), options)
+	system := backupSystem(env, settings, steps, c.keyOptions())
+	system.Accounts = backup.AccountsOptions{File: c.AccountsFile, Without: c.WithoutAccounts}
+	restorer := backup.NewRestorer(system, options)
 	defer restorer.Close()
 	restored, err := restorer.Run(ctx)
 	steps.End()

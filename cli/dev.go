@@ -92,10 +92,15 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 		return subcommand.UsageErrorf("--key-file and --accept-lost-keys need --restore")
 	}
 
+	if c.AccountsFile != "" && c.Restore == "" {
+		return subcommand.UsageErrorf("--accounts-file needs --restore")
+	}
+
 	if c.Restore != "" {
 		steps := session.display.Steps()
 		system := backupSystem(env, settings, steps, c.keyOptions())
 		system.Local = true
+		system.Accounts.File = c.AccountsFile
 		restorer := backup.NewRestorer(system, restoreOptions)
 		defer restorer.Close()
 

@@ -237,6 +237,6 @@ func (s *testSystem) runLifecycle() {
 	s.run(0, "topology", "verify")
 
 	backupDir := filepath.Join(s.t.TempDir(), "backup")
-	s.run(0, "backup", backupDir)
+	s.run(0, "backup", backupDir, "--without-accounts") // these settings have no PostgreSQL
 	s.run(0, "restore", backupDir, "--prefix", "restored")
 }

@@ -94,7 +94,7 @@ func TestVerifyFindsAChangedLog(t *testing.T) {
 	s := newShopOnDisk(t)
 	s.place(t, "o-1")
 	backup := filepath.Join(t.TempDir(), "backup")
-	s.at.Must(t, "backup", backup)
+	s.at.Must(t, "backup", backup, "--without-accounts")
 	s.place(t, "o-2")
 	previous := written(t, s.at.Must(t, "verify", "--json", "--backup", backup).Stdout)
 	s.place(t, "o-3")

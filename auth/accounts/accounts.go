@@ -74,13 +74,13 @@ func (c Config) Part() cqrsflow.Part {
 		},
 		Policies: []policy.Source{{Name: "identity.cedar", Text: policies}},
 		Routes:   routes,
-		Commands: func(*program.Program) []program.Command {
+		Commands: func(prog *program.Program) []program.Command {
 			return []program.Command{
 				{
 					Name:    "user",
 					Group:   "Security",
-					Help:    "Manage users: create, import, list, lock and erase them, and change their roles.",
-					Grammar: new(newUserCmd()),
+					Help:    "Manage users: create, import, list, lock, erase and restore them, and set their roles.",
+					Grammar: new(newUserCmd(prog)),
 				},
 				{
 					Name:    "login",
@@ -96,9 +96,11 @@ func (c Config) Part() cqrsflow.Part {
 				},
 			}
 		},
-		Keys:   createKeys,
-		Open:   open,
-		Doctor: doctor,
+		AccountsBackup: &program.AccountsBackup{Save: saveAccounts, Verify: verifyAccounts, Restore: restoreAccounts},
+		ClientSecrets:  map[string]string{keysSetting: keysFile},
+		Keys:           createKeys,
+		Open:           open,
+		Doctor:         doctor,
 	})
 }
 

@@ -10,12 +10,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// userCmd groups the subcommands that manage users. They call the operations port of a process with the "identity"
-// role.
+// userCmd groups the subcommands that manage users. All but Restore call the operations port of a process with the
+// "identity" role.
 type userCmd struct {
 	Create      userCreateCmd      `cmd:"" help:"Create a user, such as the first administrator. The e-mail address does not have to be confirmed."`
 	Import      userImportCmd      `cmd:"" help:"Import users with their bcrypt or Argon2 password hashes. Existing accounts are not changed, so an interrupted import can be repeated."`
@@ -25,10 +26,11 @@ type userCmd struct {
 	Unlock      userUnlockCmd      `cmd:"" help:"Unlock a user who was locked or has no login attempts left."`
 	ResetFactor userResetFactorCmd `cmd:"" help:"Remove a user's lost second factor and its recovery codes, and end all sessions of the user. The user is notified by mail."`
 	Forget      userForgetCmd      `cmd:"" help:"Delete a user and all personal data permanently. Prints a receipt."`
+	Restore     userRestoreCmd     `cmd:"" help:"Restore the accounts from the accounts file of a backup, after a loss of PostgreSQL. Erased users stay erased, and all sessions end."`
 }
 
 // newUserCmd returns the "user" subcommands, with their shared flags initialized.
-func newUserCmd() userCmd {
+func newUserCmd(prog *program.Program) userCmd {
 	opsFlags := func() subcommand.OpsFlags {
 		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Operator")}
 	}
@@ -42,6 +44,9 @@ func newUserCmd() userCmd {
 		Unlock:      userUnlockCmd{oneUserFlags: userFlags()},
 		ResetFactor: userResetFactorCmd{oneUserFlags: userFlags()},
 		Forget:      userForgetCmd{oneUserFlags: userFlags()},
+		Restore: userRestoreCmd{
+			Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", keysSetting, "Operator"),
+		},
 	}
 }
 

@@ -113,11 +113,10 @@ func TestCorrectingEvents(t *testing.T) {
 
 func TestMorePartitions(t *testing.T) {
 	t.Parallel()
-	harness.RequirePrograms(t, "psql")
-	steps := blocks(t, "more-partitions", "sh", 6)
+	steps := blocks(t, "more-partitions", "sh", 5)
 	prepare, listConsumers := steps[0], steps[1]
 	finalBackup, restore := steps[2], steps[3]
-	moveAccounts, check := steps[4], steps[5]
+	check := steps[4]
 
 	s := newSystem(t, "depot")
 	s.run(t, "cqrsflow topology apply")
@@ -148,16 +147,6 @@ func TestMorePartitions(t *testing.T) {
 	require.Contains(t, s.run(t, restore), "and now has 16.")
 	s.settings = append(s.settings, "CQRSFLOW_PREFIX=depot2", "CQRSFLOW_PARTITIONS=16")
 
-	t.Run("renaming the schema of the accounts is not enough", func(t *testing.T) {
-		harness.Exec(t, s.servers.Postgres, "ALTER SCHEMA depot_accounts RENAME TO depot2_accounts")
-		defer harness.Exec(t, s.servers.Postgres, "ALTER SCHEMA depot2_accounts RENAME TO depot_accounts")
-
-		output, err := s.try(t, "cqrsflow serve --roles identity --http "+s.http+" --ops "+s.ops)
-		require.Error(t, err)
-		require.Contains(t, output, "owned by cqrsflow, prefix depot2;")
-	})
-
-	s.run(t, moveAccounts)
 	roles = s.serve(t)
 	s.run(t, check)
 
@@ -171,7 +160,6 @@ func TestMorePartitions(t *testing.T) {
 	roles.Stop(t)
 
 	t.Run("roll back", func(t *testing.T) {
-		s.run(t, strings.NewReplacer("depot2", "depot", "depot", "depot2").Replace(moveAccounts))
 		s.settings = append(s.settings, "CQRSFLOW_PREFIX=depot", "CQRSFLOW_PARTITIONS=2")
 		s.run(t, "cqrsflow topology apply --reopen")
 		defer s.serve(t).Stop(t)

@@ -17,7 +17,8 @@ type Flags struct {
 	names []string
 }
 
-// NewFlags returns flags for the settings of the named groups, except for the given keys. --config is always included.
+// NewFlags returns flags for the settings of the named groups, except for the given keys. A key among the names selects
+// a single setting, if the schema has it. --config is always included.
 func (s *Schema) NewFlags(groupNames []string, except ...string) *Flags {
 	flags := &Flags{}
 	var fields []reflect.StructField
@@ -32,13 +33,10 @@ func (s *Schema) NewFlags(groupNames []string, except ...string) *Flags {
 	stringType := reflect.TypeFor[*string]()
 	add("config", "YAML file with settings.", "", EnvPrefix+"CONFIG", stringType)
 	for _, section := range s.Sections {
-		if !slices.Contains(groupNames, section.Name) {
-			continue
-		}
-
 		for i := range s.Settings {
 			setting := &s.Settings[i]
-			if setting.Group != section.Name || slices.Contains(except, setting.Key) {
+			isNamed := slices.Contains(groupNames, section.Name) || slices.Contains(groupNames, setting.Key)
+			if setting.Group != section.Name || !isNamed || slices.Contains(except, setting.Key) {
 				continue
 			}
 

@@ -3,6 +3,12 @@
 {{- $of := dict "root" . "needs" (list "kafka" "postgres") "kafka" .Values.kafka }}
 {{- /* A backup copies the keys of personal data without unwrapping them, so its pod gets no wrapping key. */}}
 {{- $keysClaim := .Values.backup.keysExistingClaim }}
+{{- /* These keys encrypt the file of the user accounts. */}}
+{{- $identity := .Values.identity }}
+{{- $accountsEnv := list }}
+{{- with $identity.existingSecret }}
+{{- $accountsEnv = list (dict "name" "CQRSFLOW_IDENTITY_KEYS" "valueFrom" (dict "secretKeyRef" (dict "name" . "key" $identity.keysKey))) }}
+{{- end }}
 {{- /* The processor's deduplication window and its limit for events determine what a backup contains. */}}
 {{- $config := mergeOverwrite (include "cqrsflow.config.kafka" $of | fromYaml) (pick (deepCopy .Values.config) "kafka" "postgres" "processor")
     (pick (deepCopy (dig "config" dict (.Values.roles.command | default dict))) "processor") }}
@@ -70,11 +76,11 @@ spec:
           containers:
             - name: cqrsflow
               {{- include "cqrsflow.container" . | nindent 14 }}
-              args: [backup, /backup/events, {{ if $keysClaim }}--key-file, /backup-keys/personal-data.keys, {{ end }}--config, /etc/cqrsflow/config/config.yaml]
+              args: [backup, /backup/events, {{ if $keysClaim }}--key-file, /backup-keys/personal-data.keys, {{ if $identity.existingSecret }}--accounts-file, /backup-keys/accounts, {{ end }}{{ end }}--config, /etc/cqrsflow/config/config.yaml]
               {{- with .Values.defaults.envFrom }}
               envFrom: {{- toYaml . | nindent 16 }}
               {{- end }}
-              env: {{- concat (include "cqrsflow.env" $of | fromYamlArray) .Values.defaults.extraEnv | toYaml | nindent 16 }}
+              env: {{- concat (include "cqrsflow.env" $of | fromYamlArray) $accountsEnv .Values.defaults.extraEnv | toYaml | nindent 16 }}
               resources: {{- toYaml .Values.defaults.resources | nindent 16 }}
               volumeMounts:
                 {{- include "cqrsflow.mounts" $of | nindent 16 }}

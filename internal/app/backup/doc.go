@@ -28,7 +28,8 @@
 //  5. If the application has personal data, replace the key file (keys.go). Warn if pending work needs keys that the
 //     file omits (withheld.go).
 //
-// [TakeFinal] closes the commands topics before these steps (final.go).
+// [TakeFinal] closes the commands topics before these steps (final.go). [SaveAccounts] replaces the file of the user
+// accounts after them, and a restore merges that file after the events (accounts.go).
 //
 // # Restore
 //

@@ -41,6 +41,10 @@ func (w *writer) finish(ctx context.Context) error {
 		return err
 	}
 
+	if err := w.restoreAccounts(ctx); err != nil {
+		return err
+	}
+
 	w.state.Done = true
 	return w.commit(ctx)
 }

@@ -114,6 +114,8 @@ type Restorer struct {
 	consumers []resumedConsumer
 	// keys is nil before Check, and in a program without personal data.
 	keys program.KeyRestorer
+	// accounts is nil before Check, and if no accounts are restored.
+	accounts *program.AccountsFile
 }
 
 // NewRestorer returns a Restorer, which must be closed.
@@ -152,6 +154,10 @@ func (r *Restorer) Close() {
 // Check, Run does not repeat the checks.
 func (r *Restorer) Check(ctx context.Context) error {
 	if err := r.checkKeyOptions(); err != nil {
+		return err
+	}
+
+	if err := r.checkAccounts(); err != nil {
 		return err
 	}
 

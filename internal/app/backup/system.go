@@ -22,15 +22,17 @@ import (
 // called concurrently.
 type Progress func(step string, done, total int64)
 
-// System is an application and the settings for its servers. All fields except Local and Keys are required.
+// System is an application and the settings for its servers. All fields except Local, Keys and Accounts are
+// required.
 type System struct {
 	Program  *program.Program
 	Settings *config.Settings
 	Progress Progress
 	Logger   *slog.Logger
 	// Local is true if Kafka is embedded in the process.
-	Local bool
-	Keys  KeyOptions
+	Local    bool
+	Keys     KeyOptions
+	Accounts AccountsOptions
 }
 
 // system is a System that is connected to Kafka.

@@ -68,6 +68,10 @@ func take(ctx context.Context, s System, dir string, withoutLogs []string, isFin
 		return Increment{}, err
 	}
 
+	if err := s.checkAccountsPath(dir); err != nil {
+		return Increment{}, err
+	}
+
 	if err := s.checkStateCanBeSaved(); err != nil {
 		return Increment{}, err
 	}
@@ -287,11 +291,7 @@ func (t *incrementWriter) saveProgress(c *copier) error {
 // finish writes the schemas and the manifest, and renames the increment's folder to its final name.
 func (t *incrementWriter) finish(finalDir string) error {
 	t.noteUnknownTypes()
-	if t.Program.Feature("accounts") != nil {
-		t.Omissions = append(t.Omissions,
-			"users' accounts in PostgreSQL, and the keys of the configuration "+
-				"(docs/guides/disaster-recovery.md#back-up-and-restore-accounts)")
-	}
+	t.noteAccounts()
 
 	schemas, err := proto.Marshal(t.schemaFiles())
 	if err != nil {

@@ -66,6 +66,8 @@ type Feature struct {
 	Backup *Backup
 	// KeyBackup saves and restores the keys of the feature's Cipher.
 	KeyBackup *KeyBackup
+	// AccountsBackup saves and restores the feature's user accounts.
+	AccountsBackup *AccountsBackup
 	// Recovered adapts the feature's state in PostgreSQL to a log that `cqrsflow recover` has recovered. No role is
 	// running. It can be called again for the same loss. The notes are sentences for the operator.
 	Recovered func(context.Context, BackupSystem, LogLoss) (notes []string, err error)

@@ -50,7 +50,8 @@ func startOffline(env *Env, settings *config.Settings) (stop func() error, err e
 	embedded := env.Program.Feature("embedded")
 	log := slog.New(slog.DiscardHandler)
 	stopKafka, err := embedded.Offline(env.Ctx, settings, log)
-	if err != nil || !settings.Has("kafka.brokers") || !env.Program.HasCipher() {
+	needsPostgres := env.Program.HasCipher() || env.Program.AccountsBackup() != nil
+	if err != nil || !settings.Has("kafka.brokers") || !needsPostgres {
 		return stopKafka, err
 	}
 

@@ -10,9 +10,10 @@ func (s *Store) UserOfImport(ctx context.Context, lineID string) (userID string,
 	return userID, classifyError(err)
 }
 
+const skipImportSQL = "INSERT INTO {accounts}.skipped_imports (id, user_id) VALUES ($1, $2) ON CONFLICT DO NOTHING"
+
 // SkipImport records that a line of an import stands for an existing user with another ID.
 func (s *Store) SkipImport(ctx context.Context, lineID, userID string) error {
-	_, err := s.exec(ctx,
-		"INSERT INTO {accounts}.skipped_imports (id, user_id) VALUES ($1, $2) ON CONFLICT DO NOTHING", lineID, userID)
+	_, err := s.exec(ctx, skipImportSQL, lineID, userID)
 	return classifyError(err)
 }

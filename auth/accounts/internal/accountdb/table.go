@@ -27,6 +27,7 @@ const (
 	notNullViolation    = "23502"
 	foreignKeyViolation = "23503"
 	uniqueViolation     = "23505"
+	undefinedTable      = "42P01"
 	// syntaxOrAccessClass is the prefix of errors such as a missing table or a missing privilege.
 	syntaxOrAccessClass = "42"
 )

@@ -1,0 +1,161 @@
+// Package accountfile writes and reads the encrypted file in which a backup saves the accounts
+// (docs/format/identity.md).
+package accountfile
+
+import (
+	"bufio"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+const (
+	// firstLine names the format and its version.
+	firstLine = "cqrsflow accounts file 1"
+	// keyPurpose derives the key of the file from the setting identity.keys.
+	keyPurpose = "accounts file"
+	// temporarySuffix follows the name of a file while its successor is written. The name is fixed, so that the next
+	// backup removes the accounts that a killed process has left behind.
+	temporarySuffix = ".cqrsflow-unfinished"
+	maxLineBytes    = 64 << 20
+)
+
+// line is the content of each further line, which is encrypted separately. File, Number and IsLast reveal lines that
+// were removed, reordered or taken from another file.
+type line struct {
+	File   string `json:"file"`
+	Number int    `json:"number"`
+	IsLast bool   `json:"last,omitempty"`
+	accountdb.Batch
+}
+
+// Source calls visit with each batch of a new file, and stops at the first error.
+type Source func(visit func(accountdb.Batch) error) error
+
+// Replace creates or replaces a file, atomically and durably, with the mode 0600. After an error, the old file is
+// unchanged. Calls for the same path must not be concurrent. A .gitignore next to the file keeps it out of Git.
+func Replace(path string, keys secret.Keys, source Source) error {
+	dir := filepath.Dir(path)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+
+	temporary := path + temporarySuffix
+	if err := safefile.GitIgnore(dir, filepath.Base(path), filepath.Base(temporary)); err != nil {
+		return err
+	}
+
+	if err := os.Remove(temporary); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+
+	out, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+
+	err = errors.Join(write(out, keys.Derive(keyPurpose), source), out.Sync(), out.Close())
+	if err == nil {
+		err = os.Rename(temporary, path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(temporary))
+	}
+
+	// Without this, a power failure could bring back the old file, with users who have been erased since.
+	folder, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+
+	return errors.Join(folder.Sync(), folder.Close())
+}
+
+func write(out io.Writer, keys secret.Keys, source Source) error {
+	if _, err := fmt.Fprintln(out, firstLine); err != nil {
+		return err
+	}
+
+	next := line{File: rand.Text()}
+	writeLine := func(batch accountdb.Batch) error {
+		next.Number++
+		next.Batch = batch
+		text, err := json.Marshal(next)
+		if err != nil {
+			return err
+		}
+
+		_, err = fmt.Fprintln(out, keys.Seal(text))
+		return err
+	}
+	if err := source(writeLine); err != nil {
+		return err
+	}
+
+	next.IsLast = true
+	return writeLine(accountdb.Batch{})
+}
+
+// Read returns the batches of a file. The sequence ends with an error unless the file is complete. That error wraps
+// fs.ErrNotExist if there is no file, and event.ErrCorrupt if it is damaged or the keys do not fit.
+func Read(path string, keys secret.Keys) iter.Seq2[accountdb.Batch, error] {
+	return func(yield func(accountdb.Batch, error) bool) {
+		err := read(path, keys.Derive(keyPurpose), func(batch accountdb.Batch) bool { return yield(batch, nil) })
+		if err != nil {
+			yield(accountdb.Batch{}, err)
+		}
+	}
+}
+
+// read calls visit with each batch, until visit returns false.
+func read(path string, keys secret.Keys, visit func(accountdb.Batch) bool) error {
+	in, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+
+	corrupt := func(problem string) error { return fmt.Errorf("%w: %s %s", event.ErrCorrupt, path, problem) }
+	lines := bufio.NewScanner(in)
+	lines.Buffer(nil, maxLineBytes)
+	if !lines.Scan() || lines.Text() != firstLine {
+		return errors.Join(corrupt("is not an accounts file of this release or an earlier one"), lines.Err())
+	}
+
+	var previous line
+	for lines.Scan() {
+		text, ok := keys.Open(lines.Text())
+		if !ok {
+			return corrupt("is damaged, or was encrypted with a key that is not in identity.keys")
+		}
+
+		var current line
+		err := json.Unmarshal(text, &current)
+		isSameFile := previous.Number == 0 || current.File == previous.File
+		if err != nil || !isSameFile || current.Number != previous.Number+1 {
+			return corrupt("is damaged")
+		}
+		if !visit(current.Batch) {
+			return nil
+		}
+
+		previous = current
+	}
+
+	if !previous.IsLast {
+		return errors.Join(corrupt("is incomplete"), lines.Err())
+	}
+
+	return lines.Err()
+}

@@ -1,0 +1,38 @@
+package program
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+// AccountsBackup describes how the users' accounts are saved and restored. Like the keys of personal data (see
+// KeyBackup), they are not part of an increment. They are in a single encrypted file, which each backup replaces, so
+// that erased users leave the backup. All fields are required.
+type AccountsBackup struct {
+	// Save creates or replaces the file, and must not change the system. It returns nil if there is neither an account
+	// nor an earlier file.
+	Save func(ctx context.Context, settings *config.Settings, path string) (*AccountsFile, error)
+	// Verify checks that the file is intact, and that the settings can decrypt it. It needs no server.
+	Verify func(settings *config.Settings, path string) (*AccountsFile, error)
+	// Restore merges the file into PostgreSQL, after the events have been written. It can be called again. The notes
+	// are sentences for the operator.
+	Restore func(ctx context.Context, system BackupSystem, path string) (notes []string, err error)
+}
+
+// AccountsFile describes a file of accounts.
+type AccountsFile struct {
+	Path  string `json:"path"`
+	Users int64  `json:"users"`
+}
+
+// AccountsBackup returns the functions that save and restore the accounts, or nil if the program has none.
+func (p *Program) AccountsBackup() *AccountsBackup {
+	for _, feature := range p.Features {
+		if feature.AccountsBackup != nil {
+			return feature.AccountsBackup
+		}
+	}
+
+	return nil
+}
