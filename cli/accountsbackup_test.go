@@ -8,12 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const (
@@ -132,4 +134,18 @@ func TestBackupSavesTheAccounts(t *testing.T) {
 			"--restore", dir, "--accounts-file", file, "--identity-keys-file", keysFile)
 		assert.Equal(t, clerkID, restored.userOf(restored.logIn(clerk)))
 	})
+}
+
+// A snapshot of the database has sessions that may have ended since. Only Kafka can tell that it was restored.
+func TestARestoredSnapshotEndsAllSessions(t *testing.T) {
+	t.Parallel()
+	d := startDevWithUsers(t, t.TempDir())
+	session := d.logIn(clerk)
+	require.NotEmpty(t, d.userOf(session))
+
+	_, err := d.connect().Exec(t.Context(), `UPDATE cqrsflow_meta.identity
+		SET renewed_at = now() - interval '1 hour', settled_at = now() - interval '2 hours'`)
+	require.NoError(t, err)
+
+	poll.Within(t, time.Minute, "the session has ended", func() bool { return d.userOf(session) == "" })
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/user"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
@@ -97,6 +98,7 @@ func (c Config) Part() cqrsflow.Part {
 			}
 		},
 		AccountsBackup: &program.AccountsBackup{Save: saveAccounts, Verify: verifyAccounts, Restore: restoreAccounts},
+		DatabaseLost:   accountdb.MarkRestored,
 		ClientSecrets:  map[string]string{keysSetting: keysFile},
 		Keys:           createKeys,
 		Open:           open,

@@ -9,10 +9,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
-// watchDatabase pauses the consumers with effects whenever PostgreSQL has been lost or restored. The first check comes
-// before any consumer of this process starts.
+// watchDatabase pauses the consumers with effects, and calls Config.OnDatabaseLoss, whenever PostgreSQL has been lost
+// or restored. The first check comes before any consumer of this process starts.
 func (g *Groups) watchDatabase(ctx context.Context) {
-	if len(g.cfg.NamesWithEffects) == 0 {
+	if len(g.cfg.NamesWithEffects) == 0 && len(g.cfg.OnDatabaseLoss) == 0 {
 		return
 	}
 
@@ -86,6 +86,11 @@ func (g *Groups) recordDatabase(ctx context.Context) error {
 	if known.ID != "" && (identity.ID != known.ID || identity.RenewedAt.Before(known.SettledAt)) {
 		const loss = "PostgreSQL was lost, or restored to an earlier time"
 		pauses = consumerstate.AfterLoss(pauses, g.cfg.NamesWithEffects, loss)
+		for _, onLoss := range g.cfg.OnDatabaseLoss {
+			if err := onLoss(ctx, g.Store.Pool()); err != nil {
+				return err
+			}
+		}
 	}
 
 	current := consumerstate.Database{ID: identity.ID, SettledAt: identity.SettledAt.UTC()}

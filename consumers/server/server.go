@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -46,6 +47,8 @@ type Config struct {
 	// Names are the names of the consumers of all kinds that the program can have. NamesWithEffects are those that a
 	// loss of data pauses.
 	Names, NamesWithEffects []string
+	// OnDatabaseLoss are called after a loss or a restore of PostgreSQL, until all of them have succeeded.
+	OnDatabaseLoss []func(context.Context, pg.DB) error
 
 	// Cipher decrypts personal fields. It is nil in a program without personal data.
 	Cipher personal.Cipher

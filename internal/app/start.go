@@ -184,6 +184,7 @@ func (a *App) consumersConfig(verified verifiedLog, features *features) consumer
 		Reactors:         prog.Reactors,
 		Names:            prog.ConsumerNames(a.settings),
 		NamesWithEffects: prog.NamesWithEffects(),
+		OnDatabaseLoss:   prog.OnDatabaseLoss(),
 		Cipher:           features.vault,
 		SchemaRegistry:   features.schemaRegistry,
 		HandlerContext:   a.AsApplication,

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -73,6 +74,10 @@ type Feature struct {
 	Recovered func(context.Context, BackupSystem, LogLoss) (notes []string, err error)
 	// Reset deletes what the feature keeps for a database on other servers, before `dev --reset` deletes that database.
 	Reset func(ctx context.Context, settings *config.Settings) error
+	// DatabaseLost is called by a running process that notices that PostgreSQL was lost, or restored to an earlier
+	// time. The feature's tables may be missing. It must be quick, because the consumers are paused only after it has
+	// succeeded. It can be called again for the same loss.
+	DatabaseLost func(context.Context, pg.DB) error
 	// ResetAggregates deletes the feature's state for aggregate types whose events `cqrsflow dev` has deleted. No role
 	// is running. After an interruption, it is called again.
 	ResetAggregates func(ctx context.Context, settings *config.Settings, types []string) error
@@ -97,6 +102,17 @@ type Feature struct {
 	// and sets the broker's address in the settings. OfflinePostgres does the same for PostgreSQL. Call it only after
 	// Offline has started a broker, which proves that the process is not running.
 	Offline, OfflinePostgres func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
+}
+
+// OnDatabaseLoss returns the functions Feature.DatabaseLost of the program.
+func (p *Program) OnDatabaseLoss() (handlers []func(context.Context, pg.DB) error) {
+	for _, feature := range p.Features {
+		if feature.DatabaseLost != nil {
+			handlers = append(handlers, feature.DatabaseLost)
+		}
+	}
+
+	return handlers
 }
 
 // Command is a subcommand of the command line.

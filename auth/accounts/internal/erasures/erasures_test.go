@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
@@ -36,6 +37,38 @@ func TestErasuresAreRepeated(t *testing.T) {
 		Then("SELECT count(*) FROM cqrsflow_accounts.sessions", "0").
 		Then("SELECT user_id FROM cqrsflow_views.erasures ORDER BY user_id", "ada", "eve").
 		Then("SELECT user_id FROM cqrsflow_accounts.audit WHERE event = 'UserErased' ORDER BY user_id", "ada", "eve")
+}
+
+// If only the accounts are restored from a dump, the projection has already passed the erasures that they lack.
+func TestARestoredDumpIsRepaired(t *testing.T) {
+	testmode.RequireServers(t)
+	m := projectiontest.Given(t, erasures.Spec(pg.Names{}))
+	require.NoError(t, accountdb.Migrate(t.Context(), pg.Database{URL: m.Pool().Config().ConnString()}, ""))
+	store := accountdb.New(m.Pool(), "", nil)
+	expectRepair := func(want bool, when string) {
+		t.Helper()
+		isRestored, err := store.RepairIfRestored(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, want, isRestored, when)
+	}
+
+	insert(t, m.Pool(), "bob")
+	m.When("ada", &userv1.UserErased{AccountVersion: 9})
+	expectRepair(false, "after the migration")
+	m.Then("SELECT id FROM cqrsflow_accounts.sessions", "bob")
+
+	insert(t, m.Pool(), "ada")
+	_, err := m.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_accounts.audit;
+		CREATE TEMPORARY TABLE dump ON COMMIT DROP AS TABLE cqrsflow_accounts.origin;
+		DROP TABLE cqrsflow_accounts.origin;
+		CREATE TABLE cqrsflow_accounts.origin AS TABLE dump`)
+	require.NoError(t, err)
+
+	expectRepair(true, "after the restore")
+	m.Then("SELECT id FROM cqrsflow_accounts.users", "bob").
+		Then("SELECT count(*) FROM cqrsflow_accounts.sessions", "0").
+		Then("SELECT user_id FROM cqrsflow_accounts.audit WHERE event = 'UserErased'", "ada")
+	expectRepair(false, "after the repair")
 }
 
 func insert(t *testing.T, pool *pgxpool.Pool, users ...string) {

@@ -89,13 +89,14 @@ func (s *Service) publishChange(ctx context.Context, change accountdb.Change) er
 	return s.cfg.Accounts.MarkSent(ctx, change)
 }
 
-// Run publishes pending changes to Kafka, sends notices, deletes obsolete rows and measures imported hashes until ctx
-// ends.
+// Run publishes pending changes to Kafka, sends notices, repairs restored tables, deletes obsolete rows and measures
+// imported hashes until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.maintainPadding(ctx) })
 	running.Go(func() { s.sendNotices(ctx) })
+	running.Go(func() { s.watchForRestores(ctx) })
 
 	var lastCleanup time.Time
 	for ctx.Err() == nil {
