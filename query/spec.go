@@ -23,15 +23,12 @@ type Spec[T any] struct {
 	//
 	//	{"driver": "parcels.driver = $user", "editors": "documents.editors @> ARRAY[$user]"}
 	//
-	// Handle must then restrict its rows with Request.Scope. If the caller may see only some rows, and Handle runs
-	// statements of which none contains Request.Scope, the query fails with status 500.
+	// Handle must then add Request.Scope to every statement that reads a table or a view. If the caller may see only
+	// some rows, and the scope does not restrict a statement, the query fails with status 500.
 	//
 	// Callers do not get the rows that they may see only because of other relations. If no rows remain for a caller,
 	// the query is denied.
 	Relations map[string]string
-	// Owned is a short alternative to Relations, for a query that knows only the relation "owner". It declares that
-	// Handle returns only the rows of Request.Owner whenever that field is set.
-	Owned bool
 	// Public lets callers without a login reach the query through the gateway, also as a live query. The default is
 	// false. A policy must still permit "<model>.read" to the anonymous principal; otherwise these callers get 401.
 	//
@@ -64,6 +61,7 @@ type Request struct {
 	// elasticsearch.Index.
 	Tx pgx.Tx
 	// Tenant is the caller's tenant, if the application has tenants. In Tx, the views contain only this tenant's rows.
+	// If a statement reads one of the all_ views instead, the query fails with status 500.
 	Tenant string
 	// Principal is the caller.
 	Principal principal.Principal
@@ -73,9 +71,6 @@ type Request struct {
 	//
 	//	`SELECT id FROM parcels WHERE depot = $1 AND ` + r.Scope
 	Scope string
-	// Owner is the caller's user ID if Spec.Owned is set and the caller may see only their own rows. Otherwise it is
-	// empty.
-	Owner string
 	// Path contains the variables of the path, by name.
 	Path map[string]string
 	// Params contains the query parameters, by name.

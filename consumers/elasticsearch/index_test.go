@@ -72,9 +72,9 @@ func TestJoinedAggregateNeedsAList(t *testing.T) {
 
 func TestQueryOfAnIndexCannotApplyRelations(t *testing.T) {
 	owned := baskets.ByLoyalty
-	owned.Owned = true
+	owned.Relations = map[string]string{"owner": "customer = $user"}
 
 	_, err := program.New(append(shop.Parts(), elasticsearch.Part(baskets.Index), cqrsflow.Query(owned))...)
 
-	assert.ErrorContains(t, err, "cannot have Owned or Relations")
+	assert.ErrorContains(t, err, "cannot have Relations")
 }

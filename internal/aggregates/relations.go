@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// Owner is the name of the relation that decider.OwnedByID declares, and that query.Spec.Owned applies.
+	// Owner is the name of the relation that decider.OwnedByID declares.
 	Owner = "owner"
 	// MaxRelations limits the relations of an aggregate type. The policies for a query are evaluated for each
 	// combination of the relations that they test, so each further relation doubles that work.

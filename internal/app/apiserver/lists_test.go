@@ -81,12 +81,12 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		t.Fatal(err)
 	}
 
-	call := func(path string, owned bool) queryserver.CustomQuery {
+	call := func(path string, relations map[string]string) queryserver.CustomQuery {
 		o := queryserver.OperationOf(query.Spec[[]string]{
-			Path:   path,
-			Model:  "busy",
-			Owned:  owned,
-			Params: map[string]string{"why": "Why."},
+			Path:      path,
+			Model:     "busy",
+			Relations: relations,
+			Params:    map[string]string{"why": "Why."},
 		})
 		return queryserver.CustomQuery{
 			Operation: o,
@@ -102,7 +102,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 					return nil, errors.New("secret")
 				}
 
-				return []string{r.Path["who"], r.Owner, r.Principal.ID, r.Params.Get("why")}, nil
+				return []string{r.Path["who"], r.Scope, r.Principal.ID, r.Params.Get("why")}, nil
 			},
 		}
 	}
@@ -110,7 +110,9 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		c.Authenticate, c.Access = byName, set
 		c.Aggregates = append(c.Aggregates, typ)
 		c.Lists = []queryserver.List{l}
-		c.CustomQueries = []queryserver.CustomQuery{call("/v1/busy/{who}", true), call("/v1/busy", false)}
+		c.CustomQueries = []queryserver.CustomQuery{
+			call("/v1/busy/{who}", map[string]string{"owner": "who = $user"}), call("/v1/busy", nil),
+		}
 		c.Progress["trials"], c.Progress["busy"] = &readModel{}, &readModel{}
 		c.Models = []readstore.Model{trials.model, {Name: "busy"}}
 	})
@@ -227,10 +229,10 @@ func TestOwnQueries(t *testing.T) {
 		status    int
 		want      string
 	}{
-		{"root/admin", "/v1/busy/ada?why=so", 200, `["ada","","root","so"]`},
-		{"ada/customer", "/v1/busy/ada", 200, `["ada","ada","ada",""]`},
+		{"root/admin", "/v1/busy/ada?why=so", 200, `["ada","true","root","so"]`},
+		{"ada/customer", "/v1/busy/ada", 200, `["ada","((who = current_setting('cqrsflow.user')))","ada",""]`},
 		{"ada/customer", "/v1/busy", 403, ""}, // it would show rows of others
-		{"ada/auditor", "/v1/busy", 200, `["","","ada",""]`},
+		{"ada/auditor", "/v1/busy", 200, `["","true","ada",""]`},
 		{"ada/clerk", "/v1/busy/ada", 403, ""},
 		{"root/admin", "/v1/busy/nobody", 404, ""},
 		{"root/admin", "/v1/busy/wrong", 400, "there is no such way of asking"},

@@ -163,9 +163,8 @@ func TestMistakes(t *testing.T) {
 		q := newQuery(path, model)
 		return Entry{Query: &q}
 	}
-	related := func(model string, owned bool, relation, condition string) Entry {
+	related := func(model, relation, condition string) Entry {
 		part := queryPart("/v1/notes", model)
-		part.Query.Owned = owned
 		part.Query.Relations = map[string]string{relation: condition}
 		return part
 	}
@@ -285,11 +284,10 @@ func TestMistakes(t *testing.T) {
 			queryPart("/v1/notes/late", "notes"),
 		},
 		`the query /v1/notes has no Handle`: {fine, {Query: &empty}},
-		`has both Owned and Relations`:      {fine, related("notes", true, "driver", "driver = $user")},
-		`"driver" must contain $user`:       {fine, related("notes", false, "driver", "driver = $1")},
+		`"driver" must contain $user`:       {fine, related("notes", "driver", "driver = $1")},
 		`the relation "driver", which the aggregate order does not have`: {
 			withList(order, "status"),
-			related("orders", false, "driver", "driver = $user"),
+			related("orders", "driver", "driver = $user"),
 		},
 	} {
 		_, err := resolve(Builtins{

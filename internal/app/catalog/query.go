@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -64,7 +65,7 @@ func (r *resolver) addQuery(entry Entry) error {
 	}
 
 	if resolved.Reads.IsIndex && len(resolved.RelationNames()) > 0 {
-		return configErrorf("the query %s reads a search index, so it cannot have Owned or Relations: an index lags "+
+		return configErrorf("the query %s reads a search index, so it cannot have Relations: an index lags "+
 			"behind the relations", resolved.Path)
 	}
 
@@ -73,8 +74,10 @@ func (r *resolver) addQuery(entry Entry) error {
 	}
 
 	resolved.SchemaVersions = map[string]int{}
+	resolved.Views = map[string]string{}
 	for _, projection := range r.catalog.ReadModels() {
 		resolved.SchemaVersions[projection.Model.Name()] = projection.Model.SchemaVersion()
+		maps.Copy(resolved.Views, projection.Model.Views())
 	}
 
 	if err := resolved.CheckRelations(); err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -20,11 +19,10 @@ import (
 
 // Operation is a query.Spec with its Go type erased, as the API serves it.
 type Operation struct {
-	// Path, Model, Relations, Owned, Public, Summary and Params are copied from the query.Spec, which documents them.
+	// Path, Model, Relations, Public, Summary and Params are copied from the query.Spec, which documents them.
 	Path      string
 	Model     string
 	Relations map[string]string
-	Owned     bool
 	Public    bool
 	Summary   string
 	Params    map[string]string
@@ -32,6 +30,8 @@ type Operation struct {
 	Type reflect.Type
 	// SchemaVersions contains the schema version of each of the program's read models, by name.
 	SchemaVersions map[string]int
+	// Views maps the views of all of the program's read models to the tables that they show.
+	Views map[string]string
 	// handle calls the Spec's Handle. It is nil if the Spec has none.
 	handle func(context.Context, *query.Request) (any, error)
 }
@@ -42,7 +42,6 @@ func OperationOf[T any](spec query.Spec[T]) Operation {
 		Path:      spec.Path,
 		Model:     spec.Model,
 		Relations: spec.Relations,
-		Owned:     spec.Owned,
 		Public:    spec.Public,
 		Summary:   spec.Summary,
 		Params:    spec.Params,
@@ -62,21 +61,10 @@ func (o Operation) HasHandler() bool { return o.handle != nil }
 var userPlaceholder = regexp.MustCompile(`\$user\b`)
 
 // RelationNames returns the relations that the handler applies, sorted.
-func (o Operation) RelationNames() []string {
-	if o.Owned {
-		return []string{aggregates.Owner}
-	}
-
-	return slices.Sorted(maps.Keys(o.Relations))
-}
+func (o Operation) RelationNames() []string { return slices.Sorted(maps.Keys(o.Relations)) }
 
 // CheckRelations verifies the Spec's Relations. Errors wrap event.ErrConfig.
 func (o Operation) CheckRelations() error {
-	if o.Owned && len(o.Relations) > 0 {
-		return fmt.Errorf("%w: the query %s has both Owned and Relations: remove Owned, and add %q to Relations",
-			event.ErrConfig, o.Path, aggregates.Owner)
-	}
-
 	for _, name := range slices.Sorted(maps.Keys(o.Relations)) {
 		if !userPlaceholder.MatchString(o.Relations[name]) {
 			return fmt.Errorf("%w: the query %s: the condition for the relation %q must contain $user, as in %q",
@@ -87,22 +75,9 @@ func (o Operation) CheckRelations() error {
 	return nil
 }
 
-// Restrict sets the fields of a request that tell the handler which rows to return. It returns the scope of these rows,
+// Restrict sets the request's Scope, which tells the handler which rows to return. It returns the scope of these rows,
 // which is the part of the caller's scope that the handler can apply.
 func (o Operation) Restrict(r *query.Request, scope policy.Scope) policy.Scope {
-	if o.Owned && scope.IsPartial() {
-		r.Scope = "false" // the handler has no SQL for the relation
-		testsOnlyOwner := func(term policy.Term) bool {
-			return slices.Equal(term.In, []string{aggregates.Owner}) && len(term.NotIn) == 0
-		}
-		if !slices.ContainsFunc(scope.Terms, testsOnlyOwner) {
-			return policy.Scope{}
-		}
-
-		r.Owner = scope.User
-		return policy.Related(scope.User, aggregates.Owner)
-	}
-
 	// The ID is in a setting instead of the statement, so that all users share one prepared statement.
 	scope = scope.Narrow(func(relation string) bool { return o.Relations[relation] != "" })
 	r.Scope = scope.SQL(func(relation string) string {
@@ -206,23 +181,23 @@ func (o Operation) runOnce(ctx context.Context, pool pg.DB, r *query.Request) (r
 	return response, err
 }
 
-// handleIn calls the handler in a transaction. It fails if the handler has ignored a scope that restricts the caller.
+// handleIn calls the handler in a transaction. It fails if a statement can read the rows of other users or tenants.
 func (o Operation) handleIn(ctx context.Context, tx pgx.Tx, r *query.Request) (any, error) {
-	if len(o.Relations) == 0 || r.Scope == "true" {
+	limits := restriction{hasTenant: r.Tenant != "", views: o.Views}
+	if r.Scope != "true" {
+		limits.scope = r.Scope
+	}
+	if limits.scope == "" && !limits.hasTenant {
 		r.Tx = tx
 		return o.handle(ctx, r)
 	}
 
-	checked := &scopeCheckingTx{Tx: tx, scope: r.Scope}
-	r.Tx = checked
+	var mistakes []error
+	r.Tx = checkedTx{Tx: tx, restriction: limits, mistakes: &mistakes}
 	response, err := o.handle(ctx, r)
-	if err != nil {
-		return nil, err
+	if len(mistakes) > 0 { // The handler's error is withheld too, because it can quote a row.
+		return nil, mistakes[0]
 	}
 
-	if err := checked.check(); err != nil {
-		return nil, err
-	}
-
-	return response, nil
+	return response, err
 }

@@ -50,3 +50,18 @@ func TestMissingTableOrColumn(t *testing.T) {
 		})
 	}
 }
+
+func TestTheQueryOfATenantCannotReadAllTenants(t *testing.T) {
+	pool := enginetest.New(t).Pool()
+	count := service.OperationOf(query.Spec[int]{
+		Handle: func(ctx context.Context, r *query.Request) (n int, err error) {
+			return n, r.Tx.QueryRow(ctx, `SELECT count(*) FROM all_history_events`).Scan(&n)
+		},
+	})
+
+	_, err := count.Run(t.Context(), pool, &query.Request{Scope: "true"})
+	assert.NoError(t, err)
+
+	_, err = count.Run(t.Context(), pool, &query.Request{Scope: "true", Tenant: "acme"})
+	assert.ErrorContains(t, err, "the rows of all tenants")
+}

@@ -187,15 +187,10 @@ func (f *fixture) readEvents(id event.StreamID) error {
 	return err
 }
 
-// runQuery runs a custom query that selects the IDs with Request.Scope or, if the spec is Owned, with Request.Owner.
+// runQuery runs a custom query that selects the IDs with Request.Scope.
 func (f *fixture) runQuery(spec query.Spec[string]) (any, error) {
 	spec.Handle = func(ctx context.Context, r *query.Request) (string, error) {
-		condition := r.Scope
-		if spec.Owned {
-			condition = fmt.Sprintf("'%s' IN ('', owner)", r.Owner)
-		}
-
-		rows, _ := r.Tx.Query(ctx, `SELECT id FROM lab_tests WHERE `+condition+` ORDER BY id`)
+		rows, _ := r.Tx.Query(ctx, `SELECT id FROM lab_tests WHERE `+r.Scope+` ORDER BY id`)
 		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		return strings.Join(ids, " "), err
 	}
@@ -263,7 +258,7 @@ func TestCustomQueriesGetOnlyTheRowsOfTheirRelations(t *testing.T) {
 	specs := map[string]query.Spec[string]{
 		"both":    {Relations: bothRelations},
 		"testers": {Relations: map[string]string{"testers": bothRelations["testers"]}},
-		"owned":   {Owned: true},
+		"owned":   {Relations: map[string]string{"owner": bothRelations["owner"]}},
 		"none":    {},
 	}
 	const onlyTestersRead = `@id("a") permit (principal, action, resource) when { principal in resource.testers };`
@@ -320,7 +315,29 @@ func TestACustomQueryThatIgnoresItsScopeFails(t *testing.T) {
 			batch.Queue(unrestricted).QueryRow(func(row pgx.Row) error { return row.Scan(id) })
 			return r.Tx.SendBatch(ctx, &batch).Close()
 		}},
-		"one statement with the scope is enough": {
+		"a second statement": {read: func(ctx context.Context, r *query.Request, id *string) error {
+			return errors.Join(r.Tx.QueryRow(ctx, unrestricted+` WHERE `+r.Scope).Scan(id),
+				r.Tx.QueryRow(ctx, unrestricted).Scan(id))
+		}},
+		"Begin": {read: func(ctx context.Context, r *query.Request, id *string) error {
+			return pgx.BeginFunc(ctx, r.Tx, func(tx pgx.Tx) error { return tx.QueryRow(ctx, unrestricted).Scan(id) })
+		}},
+		"Exec": {read: func(ctx context.Context, r *query.Request, _ *string) error {
+			_, err := r.Tx.Exec(ctx, unrestricted)
+			return err
+		}},
+		"Prepare": {read: func(ctx context.Context, r *query.Request, _ *string) error {
+			_, err := r.Tx.Prepare(ctx, "last", unrestricted)
+			return err
+		}},
+		"Conn": {read: func(ctx context.Context, r *query.Request, id *string) error {
+			return r.Tx.Conn().QueryRow(ctx, unrestricted).Scan(id)
+		}},
+		"an error that quotes a row": {read: func(ctx context.Context, r *query.Request, id *string) error {
+			err := r.Tx.QueryRow(ctx, unrestricted).Scan(id)
+			return errors.Join(err, fmt.Errorf("%w: the last ID is %s", event.ErrInvalid, *id))
+		}},
+		"a statement without a table needs no scope": {
 			read: func(ctx context.Context, r *query.Request, id *string) error {
 				return errors.Join(r.Tx.QueryRow(ctx, unrestricted+` WHERE `+r.Scope).Scan(id),
 					r.Tx.QueryRow(ctx, `SELECT 1`).Scan(nil))
@@ -340,8 +357,8 @@ func TestACustomQueryThatIgnoresItsScopeFails(t *testing.T) {
 					return id, err
 				},
 			})
-			if got != c.want || (got == nil && !strings.Contains(fmt.Sprint(err), "Request.Scope")) {
-				t.Errorf("got %v, %v; want %v, and an error about Request.Scope for nil", got, err, c.want)
+			if got != c.want || (got == nil && !strings.Contains(fmt.Sprint(err), "only some rows")) {
+				t.Errorf("got %v, %v; want %v, and an error about the caller's rows for nil", got, err, c.want)
 			}
 		})
 	}
