@@ -118,9 +118,9 @@ func ListVersion(n int) AggregateOption {
 	return AggregateOption{func(p *catalog.Entry) { p.Options.Version = &n }}
 }
 
-// PublicList lets callers without a login reach the [List] and its items through the gateway, also as live queries.
-// Events, earlier states and commands still need a login there. A policy must also permit the action, such as
-// "tickets.read", to the anonymous principal; otherwise these callers get 401. Hide private fields with [decider.View].
+// PublicList lets callers without a login reach the [List] and its items, also as live queries. It does not open
+// events, earlier states or commands. A policy must also permit the action, such as "tickets.read", to any principal
+// or to Anonymous; otherwise these callers get 401. Hide private fields with [decider.View].
 //
 // personalFields names the fields with personal data that everybody may see, such as "author.name". [New] returns an
 // error if the list has another one. It tries a view on sample states, so it can miss a copy that has a rare condition.

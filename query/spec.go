@@ -29,8 +29,9 @@ type Spec[T any] struct {
 	// Callers do not get the rows that they may see only because of other relations. If no rows remain for a caller,
 	// the query is denied.
 	Relations map[string]string
-	// Public lets callers without a login reach the query through the gateway, also as a live query. The default is
-	// false. A policy must still permit "<model>.read" to the anonymous principal; otherwise these callers get 401.
+	// Public lets callers without a login reach the query, also as a live query. The default is
+	// false. A policy must still permit "<model>.read" to any principal or to Anonymous; otherwise these callers get
+	// 401.
 	//
 	// If the read model belongs to tenants, a caller without a login selects any tenant with the parameter "tenant".
 	// The value is in Request.Tenant, and Params must not declare that parameter.

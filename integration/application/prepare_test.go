@@ -56,7 +56,8 @@ type depot struct {
 }
 
 // depotPolicy permits everything, so that only the preparation protects the price.
-const depotPolicy = `@id("all") permit (principal, action, resource) unless { principal == User::"eve" };`
+const depotPolicy = `@id("all") permit (principal, action, resource) unless { principal == User::"eve" };
+	@id("anonymous") permit (principal is Anonymous, action, resource);`
 
 // bookings is an inbound topic whose handler passes on the records unchecked, and records their key as metadata.
 var bookings = inbound.Spec{

@@ -185,8 +185,22 @@ func TestPublicQueriesWithTenants(t *testing.T) {
 		}
 	}
 
+	t.Run("a query that is not public needs a login without a gateway, too", func(t *testing.T) {
+		shared := runUntilCleanup(t, cqrsflow.Config{PrincipalKeys: cfg.PrincipalKeys, Authenticate: tenantLogin},
+			publicParts(embedded.Config{Kafka: free}.Part(), cqrsflow.Policies(`@id("history")
+				permit (principal is Anonymous, action == Action::"customers.history", resource);`))...)
+		placeInTenant(t, shared, "", "o-1")
+		for path, want := range map[string]int{
+			"/v1/orders/o-1": 200, "/v1/public-ids": 200,
+			"/v1/private-ids": 401, "/v1/orders/o-1/state": 401, "/v1/orders/o-1/events": 401,
+		} {
+			status, body := ask(shared, path, "")
+			require.Equal(t, want, status, "%s: %s", path, body)
+		}
+	})
+
 	t.Run("a query that is not public has no parameter for the tenant", func(t *testing.T) {
-		status, body := ask(backend, "/v1/private-ids?tenant=acme", "")
+		status, body := ask(backend, "/v1/private-ids?tenant=acme", "ada")
 		require.Equal(t, http.StatusBadRequest, status, body)
 	})
 

@@ -95,7 +95,7 @@ func warnIfSubscribersCannotSign(prog *program.Program, env *process.Env) {
 // operator may remove a policy to close a query.
 func warnOfDeniedPublicQueries(prog *program.Program, env *process.Env) {
 	for path, action := range prog.PublicQueries() {
-		if env.Policies == nil || env.Policies.Scope(principal.Principal{}, action).IsNone() {
+		if env.Policies == nil || env.Policies.PublicScope(principal.Principal{}, action).IsNone() {
 			env.Log.Warn(
 				"a public query needs a login until an enforced policy permits its action to anonymous callers",
 				"path", path, "action", action)

@@ -19,9 +19,11 @@ type Access interface {
 	// Scope returns which rows of a read model a principal may see. An example of a query is "orders.read", or
 	// "orders.history" for events and earlier states.
 	Scope(p principal.Principal, query string) policy.Scope
+	// PublicScope is Scope for a list or a custom query that is declared public.
+	PublicScope(p principal.Principal, query string) policy.Scope
 	// DeniedBy returns, for the audit log, the ID of the policy that denies rows of the query.
 	DeniedBy(p principal.Principal, query string) string
-	// PermitsAnonymous reports whether the anonymous principal may do anything at all.
+	// PermitsAnonymous reports whether the anonymous principal may do anything beyond the public queries.
 	PermitsAnonymous() bool
 }
 

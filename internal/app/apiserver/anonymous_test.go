@@ -47,6 +47,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 	}{
 		"policies are off": {},
 		"no policy":        {Access: policies(t)},
+		"any principal":    {Access: policies(t, `@id("all") permit (principal, action, resource);`)},
 		"read":             {policies(t, read), read},
 		"history":          {policies(t, history), history},
 		"pay":              {policies(t, pay), pay},

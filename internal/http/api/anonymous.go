@@ -6,6 +6,9 @@ import "net/http"
 // then checks the policies as for any caller. Without policies, anonymous requests are not admitted, because nothing
 // would restrict them.
 func (s *Server) admitsAnonymous(rt *Route) bool {
+	if rt.Public {
+		return s.permissions.HasPolicies()
+	}
 	if !s.permissions.PermitsAnonymous() {
 		return false
 	}

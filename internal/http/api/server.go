@@ -29,6 +29,7 @@ type Config struct {
 
 // Permissions are the checks of the query service that apply to every request. The service documents the methods.
 type Permissions interface {
+	HasPolicies() bool
 	PermitsAnonymous() bool
 	EnterTenant(ctx context.Context, origin reads.Origin, tenant string, isRequested bool) (context.Context, error)
 	EnterPublicTenant(ctx context.Context, origin reads.Origin, tenant string) (context.Context, error)

@@ -196,6 +196,11 @@ func (e *Engine) Scope(p principal.Principal, query string) Scope {
 	return e.set.Load().Scope(p, query)
 }
 
+// PublicScope is Set.PublicScope with the current policies.
+func (e *Engine) PublicScope(p principal.Principal, query string) Scope {
+	return e.set.Load().PublicScope(p, query)
+}
+
 // PermitsAnonymous is Set.PermitsAnonymous with the current policies.
 func (e *Engine) PermitsAnonymous() bool { return e.set.Load().PermitsAnonymous() }
 

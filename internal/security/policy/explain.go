@@ -37,13 +37,13 @@ func (s *Set) ExplainCommand(r *Request) (Explanation, error) {
 		return Explanation{}, err
 	}
 
-	return s.explain(eval), nil
+	return s.explain(r.Principal, eval), nil
 }
 
 // ExplainQuery explains the decision about one row of a query: a row that p may see or, if there is none, a row that a
 // policy forbids. It fails if the query is unknown.
 func (s *Set) ExplainQuery(p principal.Principal, query string) (Explanation, error) {
-	relations, decisions := s.decideCombinations(p, query)
+	relations, decisions := s.applyingTo(p).decideCombinations(p, query)
 	row := slices.IndexFunc(decisions, func(d Decision) bool { return d.Allowed })
 	if row < 0 {
 		row = max(0, slices.IndexFunc(decisions, Decision.isForbidden))
@@ -54,13 +54,14 @@ func (s *Set) ExplainQuery(p principal.Principal, query string) (Explanation, er
 		return Explanation{}, err
 	}
 
-	return s.explain(eval), nil
+	return s.explain(p, eval), nil
 }
 
 // explain decides a request, and lists each policy for the request's action with the reason why it does or does not
 // apply.
-func (s *Set) explain(eval *evaluation) Explanation {
-	explanation := Explanation{Decision: s.decide(eval)}
+func (s *Set) explain(p principal.Principal, eval *evaluation) Explanation {
+	applying := s.applyingTo(p)
+	explanation := Explanation{Decision: applying.decide(eval)}
 	matchAll := ast.ScopeTypeAll{}
 	for _, named := range s.policies {
 		policy := *(*ast.Policy)(named.policy.AST())
@@ -86,6 +87,8 @@ func (s *Set) explain(eval *evaluation) Explanation {
 			considered.Why = "the resource is not " + describeScope(policy.Resource)
 		case !matches(eval, policy):
 			considered.Why = "its conditions do not hold"
+		case !slices.Contains(applying.policies, named):
+			considered.Why = "it does not name Anonymous, so it covers anonymous callers only in public queries"
 		default:
 			considered.Applies = true
 		}

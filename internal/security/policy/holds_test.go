@@ -10,9 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 )
 
-// parseWithPersonalData parses a policy beside one that permits everything. Bookings belong to tenants, guests are
-// shared, and rooms have no personal fields.
-func parseWithPersonalData(t *testing.T, policy string) (*Set, error) {
+// personalVocabulary has bookings, which belong to tenants, shared guests, and rooms without personal fields.
+func personalVocabulary(t *testing.T) *Vocabulary {
 	funcs := aggregates.Funcs{Initial: func() any { return nil }}
 	commands := []aggregates.Command{{Type: "Anonymize"}}
 	vocabulary, err := NewVocabulary([]*aggregates.Type{
@@ -21,8 +20,13 @@ func parseWithPersonalData(t *testing.T, policy string) (*Set, error) {
 		{Name: "room", Plural: "rooms", Funcs: funcs},
 	})
 	require.NoError(t, err)
-	text := `@id("all") permit (principal, action, resource); @id("hold") ` + policy
-	return Parse(vocabulary, []Source{{Name: "hold.cedar", Text: []byte(text)}})
+	return vocabulary
+}
+
+// parseWithPersonalData parses a policy beside one that permits everything.
+func parseWithPersonalData(t *testing.T, policy string) (*Set, error) {
+	text := `@id("all") permit (principal is Anonymous, action, resource); @id("hold") ` + policy
+	return Parse(personalVocabulary(t), []Source{{Name: "hold.cedar", Text: []byte(text)}})
 }
 
 func TestHoldCoversOneStream(t *testing.T) {

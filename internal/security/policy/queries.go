@@ -19,6 +19,12 @@ import (
 // Scope returns which rows of a query's read model p may see. The query is "<read model>.read" or "<read
 // model>.history". The scope of an unknown query contains no rows.
 func (s *Set) Scope(p principal.Principal, query string) Scope {
+	return s.applyingTo(p).PublicScope(p, query)
+}
+
+// PublicScope is Scope for a list or a custom query that is declared public. A policy for any principal then also
+// covers anonymous callers.
+func (s *Set) PublicScope(p principal.Principal, query string) Scope {
 	key := newCacheKey(p, query)
 	scope, cached := s.scopes.get(key)
 	if !cached {
@@ -29,7 +35,7 @@ func (s *Set) Scope(p principal.Principal, query string) Scope {
 	return scope
 }
 
-// evaluateScope implements Scope without the cache.
+// evaluateScope implements PublicScope without the cache.
 func (s *Set) evaluateScope(p principal.Principal, query string) Scope {
 	relations, decisions := s.decideCombinations(p, query)
 	permitted := make([]bool, len(decisions))

@@ -35,6 +35,8 @@ type Set struct {
 	tested map[string][]string
 	// anonymous contains the roles of anonymous principals.
 	anonymous []string
+	// forAnonymous is the set without the permit policies that do not name anonymous principals. See applyingTo.
+	forAnonymous *Set
 	// checksum is the result of Engine.Checksum. It is empty in a Set that belongs to no Engine.
 	checksum string
 	// permitsAnonymous is computed once, because every request without credentials needs it.
@@ -63,7 +65,7 @@ func (s *Set) Possible(p principal.Principal, command string) Decision {
 
 	anyStream := cedar.Entity{UID: uid(s.vocabulary.resources[aggregate].typ, "")}
 	eval := s.vocabulary.newEvaluation(p, s.anonymous, command, anyStream, nil)
-	unconditional := &Set{policies: s.possible}
+	unconditional := &Set{policies: s.applyingTo(p).possible}
 	return unconditional.decide(eval)
 }
 
@@ -105,6 +107,7 @@ type Decision struct {
 
 // Command authorizes a command.
 func (s *Set) Command(r *Request) Decision {
+	s = s.applyingTo(r.Principal)
 	if denial, isHeld := s.findHold(r); isHeld {
 		return denial
 	}
@@ -163,11 +166,18 @@ func (s *Set) WithAnonymous(roles []string) (*Set, error) {
 	// The results for anonymous principals change.
 	clone.scopes = &cache[Scope]{}
 	clone.decisions = &cache[statelessDecision]{}
+	forAnonymous, err := clone.withoutImplicitPermits()
+	if err != nil {
+		return nil, fmt.Errorf("%w: policies: %w", event.ErrConfig, err)
+	}
+
+	clone.forAnonymous = forAnonymous
 	clone.permitsAnonymous = clone.permitsAnything(principal.Principal{})
 	return &clone, nil
 }
 
-// PermitsAnonymous reports whether the anonymous principal may send any query, or any command in some state.
+// PermitsAnonymous reports whether the anonymous principal may send any command in some state, or any query
+// that is not declared public.
 func (s *Set) PermitsAnonymous() bool { return s.permitsAnonymous }
 
 // permitsAnything reports whether p may run at least one query or send at least one command.

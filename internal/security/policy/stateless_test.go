@@ -31,7 +31,7 @@ func TestRememberedDecisionsEqualEvaluations(t *testing.T) {
 		for _, r := range variedRequests() {
 			eval, err := set.vocabulary.streamEvaluation(r, "order", nil)
 			require.NoError(t, err)
-			require.Equal(t, set.decide(eval), set.Command(r), "%s\n%+v", rule, r)
+			require.Equal(t, set.applyingTo(r.Principal).decide(eval), set.Command(r), "%s\n%+v", rule, r)
 		}
 	}
 }

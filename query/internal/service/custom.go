@@ -127,7 +127,7 @@ func (s *Service) authorizeCustomQuery(
 		}
 	}
 
-	permitted, err := s.requireScope(ctx, origin, custom.Action)
+	permitted, err := s.requireScopeOfQuery(ctx, origin, custom.Action, custom.Public)
 	if err != nil {
 		return policy.Scope{}, err
 	}

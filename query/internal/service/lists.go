@@ -42,7 +42,7 @@ func (s *Service) FindList(aggregate string) (List, error) {
 func (s *Service) Row(
 	ctx context.Context, req reads.Request, list List, id event.StreamID,
 ) (_ readstore.State, err error) {
-	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(list.Type))
+	scope, err := s.requireScopeOfQuery(ctx, req.Origin, reads.Read.Action(list.Type), list.Public)
 	if err != nil {
 		return readstore.State{}, err
 	}
@@ -100,7 +100,7 @@ func (s *Service) Rows(
 		return reads.ListPage{}, err
 	}
 
-	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(list.Type))
+	scope, err := s.requireScopeOfQuery(ctx, req.Origin, reads.Read.Action(list.Type), list.Public)
 	if err != nil {
 		return reads.ListPage{}, err
 	}

@@ -48,8 +48,8 @@ func (s *Service) HasTenants() bool { return len(s.tenantActions) > 0 }
 // HasPolicies reports whether policies restrict callers. If not, everything is permitted.
 func (s *Service) HasPolicies() bool { return s.cfg.Access != nil }
 
-// PermitsAnonymous reports whether a policy permits anything to the anonymous principal. It is false without policies,
-// because nothing would restrict an anonymous request then.
+// PermitsAnonymous reports whether a policy permits more than public queries to the anonymous principal. It is false
+// without policies, because nothing would restrict an anonymous request then.
 func (s *Service) PermitsAnonymous() bool { return s.HasPolicies() && s.cfg.Access.PermitsAnonymous() }
 
 // Scope returns which rows a principal may see with an action.
@@ -191,6 +191,19 @@ func (s *Service) requireScope(ctx context.Context, origin reads.Origin, action 
 	}
 
 	return scope, nil
+}
+
+// requireScopeOfQuery is requireScope for a list or a custom query, which can be declared public.
+func (s *Service) requireScopeOfQuery(
+	ctx context.Context, origin reads.Origin, action string, isPublic bool,
+) (policy.Scope, error) {
+	if isPublic && s.HasPolicies() {
+		if scope := s.cfg.Access.PublicScope(s.callerFor(ctx, action), action); !scope.IsNone() {
+			return scope, nil
+		}
+	}
+
+	return s.requireScope(ctx, origin, action)
 }
 
 // scopeOf returns the streams of an aggregate type for which the caller has a permission.
