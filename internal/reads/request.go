@@ -38,8 +38,7 @@ type Observer interface {
 	Reached(positions []event.Position)
 	// Stale is called if the result lacks events because a stream is dead-lettered.
 	Stale()
-	// Filling is called if the read model is still being filled. A query without an Observer waits instead, unless
-	// it can read the rows of another release.
+	// Filling is called if the result has the rows of another release, because those of this one are being filled.
 	Filling()
 }
 

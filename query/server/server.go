@@ -26,6 +26,8 @@ type (
 	Service = service.Service
 	// Operation is a query.Spec with its Go type erased.
 	Operation = service.Operation
+	// View is an item of Operation.Views.
+	View = service.View
 )
 
 // OperationOf returns the Spec with its Go type erased.

@@ -65,6 +65,7 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 	}
 
 	for _, custom := range c.Queries {
+		custom.IsFilling = waiter.IsFilling
 		sources.CustomQueries = append(sources.CustomQueries, custom.bind(c.Pool, indexes[custom.Model]))
 	}
 

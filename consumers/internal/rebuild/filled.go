@@ -43,7 +43,7 @@ func (d *Driver) hasReached(ctx context.Context, version int, targets []runner.E
 }
 
 // markIfFilled records that the active version has caught up. The first version is active while it is still empty, and
-// so is a version that was lost. Until the mark, readers say that their results are incomplete.
+// so is a version that was lost. Until the mark, queries wait, and then fail.
 func (d *Driver) markIfFilled(ctx context.Context, version Version, running *versionRunner) error {
 	if version.State != operator.VersionActive || version.IsFilled {
 		return nil

@@ -84,7 +84,6 @@ func newFaulty(
 			{Operation: queryserver.OperationOf(spec), Reads: salesModel, Action: "daily_sales.read"},
 		}
 	})
-	l.side.MarkFilled(salesModel.Name)
 	return l, db
 }
 

@@ -1,38 +1,33 @@
 package apiserver
 
 import (
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
-func TestAListThatIsBeingFilledSaysSo(t *testing.T) {
+func TestAReadModelThatIsBeingFilledHasNoResults(t *testing.T) {
 	l := newLive(t)
-	list := l.service.Lists()[0]
-	readInGo := func() error {
-		request := reads.Request{Timeout: time.Second}
-		_, err := l.service.Rows(t.Context(), request, list, reads.ListQuery{Limit: 1})
-		return err
+	for _, query := range []struct {
+		model, path string
+		whenFilled  int
+	}{
+		{"orders", "/v1/orders", 200},
+		{"orders", "/v1/orders/o-1", 404},
+		{"history", "/v1/orders/o-1/events", 404},
+		{"daily_sales", sales.ByDay.Path, 200},
+	} {
+		l.side.Reset(query.model)
+		isRefused := func() bool { return l.get(query.path, "Prefer", "wait=0").status == 503 }
+		poll.Until(t, query.path+" is refused", isRefused)
+		problem := l.get(query.path, "Prefer", "wait=0").want(503).problem()
+		assert.Equal(t, "projection_behind", problem.Code)
+		assert.Contains(t, problem.Detail, "being filled")
+
+		l.side.MarkFilled(query.model)
+		assert.Empty(t, l.get(query.path).want(query.whenFilled).header.Get("Cqrs-Stale"))
 	}
-	isFilling := func() bool { return strings.Contains(l.get("/v1/orders").want(200).body, `"filling":true`) }
-
-	require.True(t, isFilling())
-	assert.Equal(t, "filling", l.get("/v1/orders/o-1").want(404).header.Get("Cqrs-Stale"))
-	assert.Equal(t, "filling", l.get("/v1/orders/o-1/events").header.Get("Cqrs-Stale"), "the history")
-	require.ErrorIs(t, readInGo(), query.ErrBehind)
-
-	l.side.MarkFilled("orders")
-	poll.Until(t, "the list is filled", func() bool { return !isFilling() })
-	assert.Empty(t, l.get("/v1/orders").header.Get("Cqrs-Stale"))
-	require.NoError(t, readInGo())
-
-	l.side.Reset("orders")
-	poll.Until(t, "the list is being filled again", isFilling)
 }

@@ -50,6 +50,10 @@ func newLive(t *testing.T, change ...func(*setup)) *live {
 func newLiveWith(t *testing.T, configure func(*queryserver.Config), change ...func(*setup)) *live {
 	t.Helper()
 	side := enginetest.New(t)
+	for _, projection := range enginetest.Projections {
+		side.MarkFilled(projection)
+	}
+
 	pool := side.Pool()
 	w, err := readstore.NewWaiter(readstore.WaiterConfig{Pool: pool, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"cmp"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -74,10 +73,12 @@ func (r *resolver) addQuery(entry Entry) error {
 	}
 
 	resolved.SchemaVersions = map[string]int{}
-	resolved.Views = map[string]string{}
+	resolved.Views = map[string]queryserver.View{}
 	for _, projection := range r.catalog.ReadModels() {
 		resolved.SchemaVersions[projection.Model.Name()] = projection.Model.SchemaVersion()
-		maps.Copy(resolved.Views, projection.Model.Views())
+		for name, table := range projection.Model.Views() {
+			resolved.Views[name] = queryserver.View{Model: projection.Model.Name(), Table: table}
+		}
 	}
 
 	if err := resolved.CheckRelations(); err != nil {

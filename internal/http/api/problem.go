@@ -362,6 +362,8 @@ func ProblemOf(err error) *Problem {
 			"Your login has no tenant. A service sets its tenant in the header "+TenantHeader+".")
 	case errors.Is(err, readstore.ErrBadCursor):
 		return Malformed("cursor", "it does not belong to this query; leave it out to start from the beginning")
+	case errors.As(err, &failure) && errors.Is(failure.Category, readoptions.ErrBehind):
+		return NewProblem(CodeBehind, failure.Detail).WithHeader("Retry-After", "1")
 	case errors.Is(err, readoptions.ErrBehind):
 		return NewProblem(CodeBehind, "The read model did not reach the requested positions in time.").
 			WithHeader("Retry-After", "1")

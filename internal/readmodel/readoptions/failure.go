@@ -13,6 +13,7 @@ import (
 type Failure struct {
 	// Category tells the caller what to do:
 	//   - event.ErrUnavailable: repeat the query later.
+	//   - ErrBehind: repeat the query when the read model is complete.
 	//   - ErrTimeout: the query was too slow, and will probably be too slow again.
 	//   - event.ErrInvalid: the query exceeds a limit of the server, and must select less.
 	//   - event.ErrConfig: an operator must correct a credential, a privilege or a certificate.

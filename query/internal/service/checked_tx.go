@@ -72,6 +72,9 @@ func (tx checkedTx) Begin(ctx context.Context) (pgx.Tx, error) {
 
 // Conn implements pgx.Tx.
 func (tx checkedTx) Conn() *pgx.Conn {
-	*tx.mistakes = append(*tx.mistakes, errUncheckedConn)
+	if tx.restriction.hidesRows() {
+		*tx.mistakes = append(*tx.mistakes, errUncheckedConn)
+	}
+
 	return tx.Tx.Conn()
 }

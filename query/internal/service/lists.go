@@ -124,7 +124,7 @@ func (s *Service) Rows(
 	}
 
 	hasOtherSchema := slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.OtherSchema })
-	isFilling := found.OtherRelease || read.isFilling || hasOtherSchema
+	isFilling := found.OtherRelease || hasOtherSchema
 	if isFilling {
 		markFilling(req)
 	}

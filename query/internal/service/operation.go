@@ -30,11 +30,16 @@ type Operation struct {
 	Type reflect.Type
 	// SchemaVersions contains the schema version of each of the program's read models, by name.
 	SchemaVersions map[string]int
-	// Views maps the views of all of the program's read models to the tables that they show.
-	Views map[string]string
+	// Views contains the views of all of the program's read models, by name.
+	Views map[string]View
+	// IsFilling is Config.IsFilling, for the other read models that the query joins. It may be nil.
+	IsFilling func(readstore.Model) bool
 	// handle calls the Spec's Handle. It is nil if the Spec has none.
 	handle func(context.Context, *query.Request) (any, error)
 }
+
+// View is an SQL view that shows a table of a read model.
+type View struct{ Model, Table string }
 
 // OperationOf returns the Spec with its Go type erased.
 func OperationOf[T any](spec query.Spec[T]) Operation {
@@ -181,13 +186,14 @@ func (o Operation) runOnce(ctx context.Context, pool pg.DB, r *query.Request) (r
 	return response, err
 }
 
-// handleIn calls the handler in a transaction. It fails if a statement can read the rows of other users or tenants.
+// handleIn calls the handler in a transaction. It fails if a statement can read the rows of other users or tenants,
+// or reads a read model that is being filled.
 func (o Operation) handleIn(ctx context.Context, tx pgx.Tx, r *query.Request) (any, error) {
-	limits := restriction{hasTenant: r.Tenant != "", views: o.Views}
+	limits := restriction{hasTenant: r.Tenant != "", views: o.Views, fillingViews: o.fillingViews()}
 	if r.Scope != "true" {
 		limits.scope = r.Scope
 	}
-	if limits.scope == "" && !limits.hasTenant {
+	if !limits.hidesRows() && len(limits.fillingViews) == 0 {
 		r.Tx = tx
 		return o.handle(ctx, r)
 	}
@@ -200,4 +206,14 @@ func (o Operation) handleIn(ctx context.Context, tx pgx.Tx, r *query.Request) (a
 	}
 
 	return response, err
+}
+
+func (o Operation) fillingViews() (names []string) {
+	for name, view := range o.Views {
+		if o.IsFilling != nil && o.IsFilling(readstore.Model{Name: view.Model}) {
+			names = append(names, name)
+		}
+	}
+
+	return names
 }

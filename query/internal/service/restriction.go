@@ -14,23 +14,31 @@ type restriction struct {
 	// hasTenant is true if the query runs in a tenant.
 	hasTenant bool
 	// views is Operation.Views. A view with any name can show a table of all tenants.
-	views map[string]string
+	views map[string]View
+	// fillingViews are the views of the read models that are being filled for the first time.
+	fillingViews []string
 }
+
+// hidesRows reports whether there are rows that the caller may not see.
+func (r restriction) hidesRows() bool { return r.scope != "" || r.hasTenant }
 
 // allTenantsPrefix begins the names of the tables and views that have the rows of all tenants.
 const allTenantsPrefix = "all_"
 
-// check returns an error if a statement can read rows that the caller may not see. The error has no category, because
-// it is a bug of the application.
+// check returns an error if a statement can read rows that the caller may not see. That error has no category, because
+// it is a bug of the application. The error for a view that is being filled wraps query.ErrBehind.
 func (r restriction) check(sql string) error {
 	selects := parseSelects(sql, r.scope)
 	for _, selection := range selects {
 		for _, table := range selection.tables() {
 			hasAllTenants := strings.HasPrefix(table, allTenantsPrefix) ||
-				strings.HasPrefix(r.views[table], allTenantsPrefix)
+				strings.HasPrefix(r.views[table].Table, allTenantsPrefix)
 			if r.hasTenant && hasAllTenants {
 				return fmt.Errorf("the caller has a tenant, but a statement reads %s, with the rows of all tenants",
 					table)
+			}
+			if slices.Contains(r.fillingViews, table) {
+				return fillingError(r.views[table].Model)
 			}
 		}
 	}

@@ -49,7 +49,8 @@ func TestTheScopeMustRestrictAStatement(t *testing.T) {
 }
 
 func TestATenantCannotReadTheViewsOfAllTenants(t *testing.T) {
-	tenant := restriction{hasTenant: true, views: map[string]string{"seats": "seat", "report": "all_seat"}}
+	views := map[string]View{"seats": {Table: "seat"}, "report": {Table: "all_seat"}}
+	tenant := restriction{hasTenant: true, views: views}
 	assert.NoError(t, tenant.check(`SELECT all_day, 'all_seats' AS all_seats FROM seats ORDER BY id, all_day`))
 
 	for _, sql := range []string{

@@ -139,7 +139,7 @@ func markStale(r reads.Request) {
 	}
 }
 
-// markFilling reports that the result may lack any rows or changes.
+// markFilling reports that the result has the rows of another release, which may lack any rows or changes.
 func markFilling(r reads.Request) {
 	if r.Observer != nil {
 		r.Observer.Filling()

@@ -32,14 +32,12 @@ const (
 type ActiveRead struct {
 	// release ends the query's context, and releases its quota.
 	release context.CancelFunc
-	// confirm is nil if the query has no positions, or has already been confirmed.
+	// confirm is nil if the query has already been confirmed.
 	confirm func() error
-	// isFilling is true if the read model was not filled when the query began.
-	isFilling bool
 }
 
-// Confirm returns event.ErrUnavailable if the data that has been read may lack the request's positions, because
-// PostgreSQL has crashed. End calls it, so call it only if the data is passed on before End. Later calls return nil.
+// Confirm returns an error if the data that has been read may be incomplete, because PostgreSQL has crashed or the read
+// model has been emptied. End calls it, so call it only if the data is passed on before End. Later calls return nil.
 func (r *ActiveRead) Confirm() error {
 	confirm := r.confirm
 	if confirm == nil {
@@ -67,16 +65,16 @@ func (r *ActiveRead) End(err *error) {
 	}
 }
 
-// BeginRead waits until a read model has reached the request's positions, and until the caller is within the quotas.
-// Read with the returned context, and call ActiveRead.End afterwards.
+// BeginRead waits until a read model is filled and has reached the request's positions, and until the caller is within
+// the quotas. Read with the returned context, and call ActiveRead.End afterwards.
 //
 // BeginRead checks no permissions. Outside of this package, call CheckAllRows first.
 func (s *Service) BeginRead(
 	ctx context.Context, req reads.Request, model readstore.Model,
 ) (context.Context, *ActiveRead, error) {
-	var confirm func(context.Context) error
+	confirmPositions := func(context.Context) error { return nil }
 	if len(req.After) > 0 && s.cfg.Guard != nil {
-		confirm = s.cfg.Guard()
+		confirmPositions = s.cfg.Guard()
 	}
 
 	ctx, release, err := s.admit(ctx, req, model)
@@ -84,16 +82,14 @@ func (s *Service) BeginRead(
 		return nil, nil, readstore.Explain(err)
 	}
 
-	read := &ActiveRead{release: release, isFilling: s.isFilling(model)}
-	if read.isFilling {
-		markFilling(req)
-	}
+	confirm := func() error {
+		if s.isFilling(model) {
+			return fillingError(model.Name)
+		}
 
-	if confirm != nil {
-		read.confirm = func() error { return confirm(ctx) }
+		return confirmPositions(ctx)
 	}
-
-	return ctx, read, nil
+	return ctx, &ActiveRead{release: release, confirm: confirm}, nil
 }
 
 // admit does the waiting of BeginRead. It returns the query's context, and a function that releases the quota.
@@ -195,7 +191,7 @@ func (s *Service) waitForPositions(
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	reached, err := progress.Wait(ctx, req.After)
-	if err != nil || req.Observer != nil {
+	if err != nil {
 		return reached, err
 	}
 
@@ -206,13 +202,13 @@ func (s *Service) isFilling(model readstore.Model) bool {
 	return s.cfg.IsFilling != nil && s.cfg.IsFilling(model)
 }
 
-// awaitFilled is for callers that cannot be told that a result is incomplete.
+// awaitFilled waits for the first fill of a read model, before which a sum would be wrong and a row could be missing.
 func (s *Service) awaitFilled(ctx context.Context, model readstore.Model) error {
 	const pollInterval = 50 * time.Millisecond
 	for s.isFilling(model) {
 		err := backoff.Sleep(ctx, pollInterval)
 		if errors.Is(err, context.DeadlineExceeded) {
-			return fmt.Errorf("%w: the read model %s is still being filled", query.ErrBehind, model.Name)
+			return fillingError(model.Name)
 		}
 		if err != nil {
 			return err
@@ -220,6 +216,14 @@ func (s *Service) awaitFilled(ctx context.Context, model readstore.Model) error 
 	}
 
 	return nil
+}
+
+func fillingError(model string) error {
+	return &readoptions.Failure{
+		Category: query.ErrBehind,
+		Detail:   "The read model is still being filled.",
+		Cause:    fmt.Errorf("the read model %s is still being filled", model),
+	}
 }
 
 // checkPositions rejects positions that can never be reached, because waiting for them would only time out.
