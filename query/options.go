@@ -18,8 +18,9 @@ type option = hidden.Value[readoptions.Option]
 // After makes a read wait until the read model includes the positions. Pass the position from a command's result, or
 // the position of the event that a subscriber is handling (e.Position()). Zero positions are ignored.
 //
-// If the history has dead-lettered events of a stream, reads of its state and its events fail with [ErrBehind],
-// except with [AtVersion]. Lists and custom queries return their rows without the dead-lettered events.
+// If the read model has dead-lettered an event of the command at a position, the read fails with [ErrBehind]. So do
+// reads of a stream's events and of its state, except with [AtVersion], if the history has dead-lettered any event of
+// that stream. Lists and custom queries return their rows without the dead-lettered events of other commands.
 func After(positions ...event.Position) Option {
 	return repeatable("After", func(o *readoptions.Options) error {
 		for _, position := range positions {

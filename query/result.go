@@ -16,7 +16,7 @@ var (
 	ErrDenied = readoptions.ErrDenied
 	// ErrBehind means that the read model did not reach the positions of [After] in time. A read waits until the
 	// context's deadline, but for at most 60 seconds. Without a deadline, it waits for 10 seconds. Try again later.
-	// If the stream has dead letters in the history, the error lasts until an operator has handled them. A read also
+	// If the cause is a dead letter (see [After]), the error lasts until an operator has handled it. A read also
 	// waits like this while its read model is first filled, as after a loss of PostgreSQL.
 	ErrBehind = readoptions.ErrBehind
 	// ErrTimeout means that the query itself was too slow. It has exceeded a time limit of PostgreSQL, such as

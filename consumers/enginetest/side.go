@@ -316,7 +316,7 @@ func (s *Side) ApplyOutcome(o wire.Outcome) {
 	s.apply("history", b)
 }
 
-// DeadLetter adds a dead letter for an event of a stream to a projection.
+// DeadLetter adds a dead letter for an event of a stream to a projection. It belongs to the projection's last command.
 func (s *Side) DeadLetter(projection, aggregate, stream string) {
 	s.t.Helper()
 	b := s.batch(projection, aggregate, readmodel.Events, s.next[key(projection, aggregate, readmodel.Events)]+1)
@@ -324,6 +324,7 @@ func (s *Side) DeadLetter(projection, aggregate, stream string) {
 		{
 			Stream:         event.StreamKey(stream),
 			Offset:         b.From.Next,
+			CommandOffset:  b.To.CommandOffset,
 			Reason:         "poison",
 			Attempts:       1,
 			DeadLetteredAt: time.Now(),

@@ -20,9 +20,9 @@ func TestIndexOfEvents(t *testing.T) {
 	s := newSystem(t, "STAYS_VERSION=none")
 	process := s.Serve(t, allRoles)
 	process.AwaitReady(t)
-	found := func(t *testing.T, after string) []string {
+	found := func(t *testing.T, after ...string) []string {
 		t.Helper()
-		response := s.get(t, harness.Query("/v1/ledger", "body", `{"size": 100}`), after)
+		response := s.get(t, harness.Query("/v1/ledger", "body", `{"size": 100}`), after...)
 		require.Equal(t, http.StatusOK, response.Status, response.String())
 
 		var ids []string
@@ -32,6 +32,15 @@ func TestIndexOfEvents(t *testing.T) {
 
 		slices.Sort(ids)
 		return ids
+	}
+
+	// foundDespite waits until the index has dead-lettered a command, and then searches without its position.
+	foundDespite := func(t *testing.T, after string) []string {
+		t.Helper()
+		response := s.get(t, "/v1/ledger", after)
+		require.Equal(t, http.StatusServiceUnavailable, response.Status, response.String())
+		require.Contains(t, response.String(), "could not apply the command")
+		return found(t)
 	}
 
 	t.Run("an event has none, one or several documents", func(t *testing.T) {
@@ -75,7 +84,7 @@ func TestIndexOfEvents(t *testing.T) {
 		s.book(t, "rejected", "bea", 1001)
 		s.book(t, "rejected", "bea", 1)
 		s.Must(t, "consumer", "resume", "ledger")
-		found(t, s.book(t, "rejected", "bea", 3))
+		foundDespite(t, s.book(t, "rejected", "bea", 3))
 		s.book(t, "panics", "bea", 1002)
 
 		ids := found(t, s.book(t, "fine", "bea", 1))
@@ -94,8 +103,9 @@ func TestIndexOfEvents(t *testing.T) {
 
 	t.Run("a deletion does not wait behind a dead letter", func(t *testing.T) {
 		s.book(t, "deleted", "bea", 1)
-		require.Contains(t, found(t, s.book(t, "deleted", "bea", 1002)), "acme/booking/deleted@1.0")
-		assert.NotContains(t, found(t, s.send(t, "bookings/deleted/anonymize", "{}")), "acme/booking/deleted@1.0")
+		require.Contains(t, foundDespite(t, s.book(t, "deleted", "bea", 1002)), "acme/booking/deleted@1.0")
+		after := s.send(t, "bookings/deleted/anonymize", "{}")
+		assert.NotContains(t, foundDespite(t, after), "acme/booking/deleted@1.0")
 	})
 
 	t.Run("known dead letters do not prevent a rebuild", func(t *testing.T) {

@@ -12,7 +12,9 @@ import (
 type DeadLetter struct {
 	Stream event.StreamKey
 	Offset int64
-	Reason string
+	// CommandOffset is the offset of the event's command, as in a position. It is stored only with a new dead letter.
+	CommandOffset int64
+	Reason        string
 	// Attempts counts the failed attempts. It is 0 for an event that has only waited behind another dead letter.
 	Attempts       int
 	DeadLetteredAt time.Time

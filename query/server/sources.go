@@ -40,6 +40,7 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 		LiveRuns:    connections / liveShareDivisor,
 		Guard:       waiter.Guard,
 		IsFilling:   waiter.IsFilling,
+		Gaps:        waiter.Gaps,
 		Connections: connections,
 		HasLogin:    c.HasLogin,
 		Logger:      c.Logger,

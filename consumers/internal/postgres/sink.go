@@ -127,16 +127,17 @@ func (s *session) Close() error { return nil }
 // DeadLetters returns the partition's dead letters, including the dropped ones that still permit a gap.
 func (s *session) DeadLetters(ctx context.Context) ([]readmodel.DeadLetter, error) {
 	rows, _ := s.sink.store.pool.Query(ctx, `
-		SELECT stream, "offset", reason, attempts, dead_lettered_at, retry, false, dependent FROM {meta}.dead_letters
+		SELECT stream, "offset", reason, attempts, dead_lettered_at, retry, false, dependent, command_offset
+		FROM {meta}.dead_letters
 		WHERE consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
 		UNION ALL
-		SELECT stream, "offset", reason, attempts, dropped_at, false, true, false FROM {meta}.dropped
+		SELECT stream, "offset", reason, attempts, dropped_at, false, true, false, 0 FROM {meta}.dropped
 		WHERE consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND NOT passed
 		ORDER BY 2`, s.key()...)
 	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (readmodel.DeadLetter, error) {
 		var letter readmodel.DeadLetter
 		err := row.Scan(&letter.Stream, &letter.Offset, &letter.Reason, &letter.Attempts, &letter.DeadLetteredAt,
-			&letter.Retry, &letter.Dropped, &letter.IsDependent)
+			&letter.Retry, &letter.Dropped, &letter.IsDependent, &letter.CommandOffset)
 		return letter, err
 	})
 	return letters, s.sink.wrapError(ctx, "read the dead letters", err)
@@ -373,11 +374,12 @@ func (s *Sink) queueRemoveDeadLetters(statements *pgx.Batch, key []any, batch *r
 // These statements store the dead letters of a partition. $1 to $5 are the key of its checkpoint.
 const (
 	givenDeadLetters = `unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[],
-		$12::bool[]) AS u ("offset", stream, reason, attempts, retry, dead_lettered_at, dependent)`
+		$12::bool[], $13::bigint[])
+		AS u ("offset", stream, reason, attempts, retry, dead_lettered_at, dependent, command_offset)`
 
 	upsertDeadLetters = `INSERT INTO {meta}.dead_letters
 			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry,
-			dead_lettered_at, dependent)
+			dead_lettered_at, dependent, command_offset)
 		SELECT $1, $2, $3, $4, $5, u.* FROM ` + givenDeadLetters + `
 		ON CONFLICT (consumer, version, aggregate, source, partition, "offset") DO UPDATE SET
 			reason = excluded.reason, attempts = excluded.attempts, dependent = excluded.dependent,
@@ -400,6 +402,7 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, batch *readm
 	retries := make([]bool, n)
 	times := make([]time.Time, n)
 	dependent := make([]bool, n)
+	commands := make([]int64, n)
 	for i, letter := range letters {
 		offsets[i] = letter.Offset
 		streams[i] = projection.CleanText(string(letter.Stream))
@@ -408,6 +411,7 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, batch *readm
 		retries[i] = letter.Retry
 		times[i] = letter.DeadLetteredAt
 		dependent[i] = letter.IsDependent
+		commands[i] = letter.CommandOffset
 	}
 
 	statement := upsertDeadLetters
@@ -415,5 +419,6 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, batch *readm
 		statement = updateDeadLetters
 	}
 
-	statements.Queue(s.SQL(statement), append(key, offsets, streams, reasons, attempts, retries, times, dependent)...)
+	statements.Queue(s.SQL(statement),
+		append(key, offsets, streams, reasons, attempts, retries, times, dependent, commands)...)
 }

@@ -153,12 +153,12 @@ func correctTime(b *readmodel.Batch, e *event.Recorded, rec *kgo.Record) {
 func (w *worker) decodeOrDeadLetter(batch *readmodel.Batch, recorded *event.Recorded) (verdict, error) {
 	stream := recorded.Key()
 	if firstOffset, blocked := w.newlyBlocked[stream]; blocked {
-		batch.AddDeadLetters = append(batch.AddDeadLetters, blockedLetter(stream, recorded.Offset, firstOffset))
+		addLetter(batch, recorded, blockedLetter(stream, recorded.Offset, firstOffset))
 		return verdictDeadLetter, nil
 	}
 
 	if letters := w.deadLetters.lettersOf(stream); len(letters) > 0 && letters[0].Offset < recorded.Offset {
-		batch.AddDeadLetters = append(batch.AddDeadLetters, blockedLetter(stream, recorded.Offset, letters[0].Offset))
+		addLetter(batch, recorded, blockedLetter(stream, recorded.Offset, letters[0].Offset))
 		return verdictDeadLetter, nil
 	}
 
@@ -170,7 +170,7 @@ func (w *worker) decodeOrDeadLetter(batch *readmodel.Batch, recorded *event.Reco
 
 	if err != nil && !w.runner.cfg.Once {
 		w.newlyBlocked[stream] = recorded.Offset
-		batch.AddDeadLetters = append(batch.AddDeadLetters, rejectedLetter(stream, recorded.Offset, err, firstAttempt))
+		addLetter(batch, recorded, rejectedLetter(stream, recorded.Offset, err, firstAttempt))
 		w.log.Error("event cannot be decoded; its stream is dead-lettered",
 			"stream", stream, "offset", recorded.Offset, "error", err)
 		return verdictDeadLetter, nil
@@ -257,13 +257,12 @@ func (w *worker) deadLetter(rejections []*readmodel.RejectionError) {
 			kept = append(kept, recorded)
 		case recorded.Offset == rejection.Offset:
 			previous, _ := w.deadLetters.find(stream, recorded.Offset)
-			batch.AddDeadLetters = append(batch.AddDeadLetters,
-				rejectedLetter(stream, recorded.Offset, rejection.Err, previous.Attempts+1))
+			addLetter(batch, &recorded, rejectedLetter(stream, recorded.Offset, rejection.Err, previous.Attempts+1))
 		default:
 			previous, _ := w.deadLetters.find(stream, recorded.Offset)
 			letter := blockedLetter(stream, recorded.Offset, rejection.Offset)
 			letter.Attempts = previous.Attempts
-			batch.AddDeadLetters = append(batch.AddDeadLetters, letter)
+			addLetter(batch, &recorded, letter)
 		}
 	}
 
@@ -326,6 +325,12 @@ func (w *worker) clearRetryMarks(batch *readmodel.Batch) {
 	}
 
 	slices.SortFunc(batch.AddDeadLetters, compareLetters)
+}
+
+// addLetter adds the dead letter of an event to a batch.
+func addLetter(batch *readmodel.Batch, recorded *event.Recorded, letter readmodel.DeadLetter) {
+	letter.CommandOffset = recorded.CommandOffset
+	batch.AddDeadLetters = append(batch.AddDeadLetters, letter)
 }
 
 // blockedLetter returns the dead letter for an event that waits behind an earlier dead letter of its stream.

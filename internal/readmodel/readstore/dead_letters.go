@@ -3,6 +3,7 @@ package readstore
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -33,4 +34,55 @@ func (h *History) IsDeadLettered(
 	err = h.pool.QueryRow(ctx, deadLetteredStreamSQL, projection, string(address.Key()), address.Log()).
 		Scan(&deadLettered)
 	return deadLettered, StoreError(ctx, "look for dead letters", err)
+}
+
+// Gaps says what a read model lacks because of dead letters.
+type Gaps struct {
+	// IsStale is true if the read model has dead-lettered any event.
+	IsStale bool
+	// LacksPosition is true if it has dead-lettered an event of a command at one of the given positions.
+	LacksPosition bool
+}
+
+const (
+	blockedSQL = `SELECT ARRAY(SELECT consumer FROM {meta}.consumers c WHERE EXISTS (
+		SELECT FROM {meta}.dead_letters d WHERE d.consumer = c.consumer AND d.version = c.active_version))`
+
+	gapsSQL = `WITH letters AS NOT MATERIALIZED (
+		SELECT d.* FROM {meta}.dead_letters d
+		JOIN {meta}.consumers c ON c.consumer = d.consumer AND c.active_version = d.version
+		WHERE d.consumer = ANY ($1) AND d.source = 'events')
+	SELECT EXISTS (SELECT FROM letters WHERE starts_with(stream, $2)), EXISTS (SELECT FROM letters
+		WHERE (aggregate, partition, command_offset) IN (SELECT * FROM unnest($3::text[], $4::int[], $5::bigint[])))`
+)
+
+// Gaps looks for the dead letters of a read model. If its rows belong to tenants, only the streams of the given tenant
+// make it stale. Call Gaps after Wait. It needs no query while the read model has no dead letters.
+func (w *Waiter) Gaps(ctx context.Context, model Model, tenant string, positions []event.Position) (Gaps, error) {
+	names := []string{model.Name, model.Mirrors} // an index lacks what its list lacks
+	w.mu.Lock()
+	isBlocked := slices.ContainsFunc(names, func(name string) bool { return slices.Contains(w.mu.blocked, name) })
+	w.mu.Unlock()
+	if !isBlocked {
+		return Gaps{}, nil
+	}
+
+	var keyPrefix string
+	if model.Tenanted && tenant != "" {
+		keyPrefix = tenant + "/"
+	}
+
+	var logs []string
+	var partitions []int32
+	var offsets []int64
+	for _, position := range positions {
+		logs = append(logs, position.Aggregate)
+		partitions = append(partitions, position.Partition)
+		offsets = append(offsets, position.Offset)
+	}
+
+	var gaps Gaps
+	err := w.cfg.Pool.QueryRow(ctx, gapsSQL, names, keyPrefix, logs, partitions, offsets).
+		Scan(&gaps.IsStale, &gaps.LacksPosition)
+	return gaps, StoreError(ctx, "look for dead letters", err)
 }

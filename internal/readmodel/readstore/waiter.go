@@ -107,6 +107,7 @@ type Waiter struct {
 		sync.Mutex
 		checkpoints checkpoints   // nil after an error
 		filled      []string      // the projections that are filled, as of the last successful read
+		blocked     []string      // the projections that have dead letters, as of the same read
 		resets      int64         // Waiter.resets before that read
 		incarnation incarnation   // the last observation of the server
 		err         error         // the error of the last attempt to read the checkpoints
@@ -269,7 +270,7 @@ func (w *Waiter) read(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	resets := w.resets.Load()
-	known, filled, observed, err := w.queryCheckpoints(ctx)
+	known, filled, blocked, observed, err := w.queryCheckpoints(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
 			w.cfg.Logger.Warn("checkpoints cannot be read", "error", err)
@@ -287,14 +288,16 @@ func (w *Waiter) read(ctx context.Context) {
 	defer w.mu.Unlock()
 	w.observeLocked(observed)
 	w.mu.resets = resets
+	w.mu.blocked = blocked
 	w.setFilledLocked(filled)
 	w.publishLocked(known, nil)
 }
 
-// queryCheckpoints returns the checkpoints, the filled projections, and the incarnation of the server that has them.
+// queryCheckpoints returns the checkpoints, the projections that are filled, those that have dead letters, and the
+// incarnation of the server.
 func (w *Waiter) queryCheckpoints(
 	ctx context.Context,
-) (known checkpoints, filled []string, observed incarnation, err error) {
+) (known checkpoints, filled, blocked []string, observed incarnation, err error) {
 	known = checkpoints{}
 	observed = incarnation{connections: w.openedConnections()}
 
@@ -311,8 +314,10 @@ func (w *Waiter) queryCheckpoints(
 		return err
 	})
 	batch.Queue(w.cfg.Pool.SQL(filledSQL)).QueryRow(func(row pgx.Row) error { return row.Scan(&filled) })
+	// This follows the checkpoints, so that it sees the dead letters that were committed with them.
+	batch.Queue(w.cfg.Pool.SQL(blockedSQL)).QueryRow(func(row pgx.Row) error { return row.Scan(&blocked) })
 	err = w.cfg.Pool.SendBatch(ctx, &batch).Close()
-	return known, filled, observed, err
+	return known, filled, blocked, observed, err
 }
 
 // discardCheckpoints forgets the checkpoints after an error, because a server that has crashed may have lost the last

@@ -91,6 +91,7 @@ type Reads interface {
 	// What Cqrs-Wait-For waits for.
 	WaitFor() map[string][]string
 	Progress() map[string]readstore.Progress
+	CheckApplied(ctx context.Context, model readstore.Model, positions []event.Position) error
 }
 
 // Commands publishes commands and returns their outcomes; *publisher.KafkaTransport implements it.

@@ -171,8 +171,8 @@ func (h *Handler) buildResponse(ctx context.Context, sub submission, outcome wir
 	return resp
 }
 
-// waitForModels waits for all read models concurrently. It returns the names in waitFor whose read models are late or
-// have no Progress.
+// waitForModels waits for all read models concurrently. It returns the names in waitFor whose read models are late,
+// have dead-lettered an event of the commands, or have no Progress.
 func (h *Handler) waitForModels(ctx context.Context, positions []event.Position, waitFor []string) []string {
 	if positions[0].IsZero() {
 		return nil
@@ -187,7 +187,8 @@ func (h *Handler) waitForModels(ctx context.Context, positions []event.Position,
 		for _, model := range h.service.WaitFor()[name] {
 			progress := h.service.Progress()[model]
 			wg.Go(func() {
-				if progress != nil && waitUntilVisible(ctx, progress, positions) == nil {
+				if progress != nil && waitUntilVisible(ctx, progress, positions) == nil &&
+					h.service.CheckApplied(ctx, readstore.Model{Name: model}, positions) == nil {
 					return
 				}
 

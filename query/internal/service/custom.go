@@ -99,6 +99,10 @@ func (s *Service) RunCustomQuery(
 		return nil, err
 	}
 
+	if err := s.reportGaps(ctx, req, custom.Reads); err != nil {
+		return nil, err
+	}
+
 	return custom.Handle(ctx, input)
 }
 

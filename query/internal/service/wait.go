@@ -82,6 +82,11 @@ func (s *Service) BeginRead(
 		return nil, nil, readstore.Explain(err)
 	}
 
+	if err := s.CheckApplied(ctx, model, req.After); err != nil {
+		release()
+		return nil, nil, readstore.Explain(err)
+	}
+
 	confirm := func() error {
 		if s.isFilling(model) {
 			return fillingError(model.Name)

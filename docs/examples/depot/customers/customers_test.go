@@ -303,12 +303,16 @@ func TestADeadLetteredRowIsNotServedAfterTheDeletion(t *testing.T) {
 	require.Equal(t, http.StatusOK, call(t, "admin", http.MethodGet, path, "", after).status)
 
 	after = send(t, "admin", path+"/scan", `{"depot":"broken"}`, "Prefer: return=minimal")
-	require.Equal(t, http.StatusOK, call(t, "admin", http.MethodGet, path, "", after).status, "the stale row")
+	require.Equal(t, http.StatusServiceUnavailable, call(t, "admin", http.MethodGet, path, "", after).status)
+	require.Equal(t, http.StatusOK, call(t, "admin", http.MethodGet, path, "").status, "the stale row")
 
 	after = send(t, "admin", path+"/dispatch", "{}")
 	require.Equal(t, http.StatusNotFound, call(t, "admin", http.MethodGet, path+"/events", "", after).status)
-	require.Equal(t, http.StatusNotFound, call(t, "admin", http.MethodGet, path, "", after).status)
-	require.NotContains(t, call(t, "admin", http.MethodGet, "/v1/notes", "", after).body, "n-2")
+	require.Equal(t, http.StatusServiceUnavailable, call(t, "admin", http.MethodGet, path, "", after).status)
+	require.Equal(t, http.StatusNotFound, call(t, "admin", http.MethodGet, path, "").status)
+	list := call(t, "admin", http.MethodGet, "/v1/notes", "")
+	require.Equal(t, http.StatusOK, list.status)
+	require.NotContains(t, list.body, "n-2")
 }
 
 func TestAProjectionMustHandleDeletions(t *testing.T) {
