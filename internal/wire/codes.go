@@ -35,6 +35,8 @@ const (
 	CodeStreamDeleted = "stream_deleted"
 	// CodePermissionDenied means that the authorization policies do not allow the command.
 	CodePermissionDenied = "permission_denied"
+	// CodeLegalHold means that the command's handler would erase personal data whose erasure a policy forbids.
+	CodeLegalHold = "legal_hold"
 	// CodePoliciesDiffer replaces CodePermissionDenied if the sending process has other policies than the processor
 	// (see Command.Policies).
 	CodePoliciesDiffer = "policies_differ"

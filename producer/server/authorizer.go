@@ -10,7 +10,20 @@ type Authorizer struct{ Policies *policy.Engine }
 
 // Authorize implements processor.Authorizer.
 func (a Authorizer) Authorize(request *processor.AuthorizationRequest) processor.Decision {
-	decision := a.Policies.Command(&policy.Request{
+	decision := a.Policies.Command(policyRequestOf(request))
+	return processor.Decision{Allowed: decision.Allowed, Policy: decision.Policy}
+}
+
+var _ processor.HoldFinder = Authorizer{}
+
+// FindHold implements processor.HoldFinder.
+func (a Authorizer) FindHold(request *processor.AuthorizationRequest) (id string, isHeld bool) {
+	decision := a.Policies.Command(policyRequestOf(request))
+	return decision.Policy, decision.IsForbidden()
+}
+
+func policyRequestOf(request *processor.AuthorizationRequest) *policy.Request {
+	return &policy.Request{
 		Principal:  request.Principal,
 		Command:    request.Command,
 		Tenant:     request.Tenant,
@@ -21,6 +34,5 @@ func (a Authorizer) Authorize(request *processor.AuthorizationRequest) processor
 		Members:    request.Members,
 		Assigned:   request.Assigned,
 		Backdated:  request.Backdated,
-	})
-	return processor.Decision{Allowed: decision.Allowed, Policy: decision.Policy}
+	}
 }

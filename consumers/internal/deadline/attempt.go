@@ -80,6 +80,15 @@ func (a *attemptState) maySend(now time.Time) bool {
 
 // addOutcome records the outcome of a command. The pause doubles with each command that leaves the stream due.
 func (a *attemptState) addOutcome(outcome *wire.Outcome, now time.Time) {
+	if outcome.Code == wire.CodeLegalHold { // The stream is meant to stay due until the hold ends.
+		a.next = now.Add(maxResendDelay)
+		a.decided++
+		a.repeats = 0
+		a.hasFailed = false
+		a.reported = false
+		return
+	}
+
 	if len(outcome.Events) > 0 {
 		a.appendedUntil = outcome.Version
 	}

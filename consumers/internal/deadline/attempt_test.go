@@ -134,3 +134,16 @@ func TestADeadlineIsMetSoonAfterAReleaseMismatch(t *testing.T) {
 	attempt.addOutcome(&wire.Outcome{Kind: event.Invalid, Code: wire.CodeStreamTooNew}, now)
 	require.True(t, attempt.maySend(now.Add(10*time.Second)))
 }
+
+func TestADeadlineWaitsForALegalHoldWithoutFailing(t *testing.T) {
+	stream := &appendingStream{version: 1, due: now, now: now}
+	process := stream.newProcess(t)
+	sent := 0
+	process.Do = func(context.Context, wire.Command, string, string, []byte) (wire.Outcome, error) {
+		sent++
+		return wire.Outcome{Kind: event.Denied, Code: wire.CodeLegalHold}, nil
+	}
+	stream.run(t, 600, process)
+	require.Equal(t, 10, sent, "once a minute")
+	require.Empty(t, stream.logs.String())
+}

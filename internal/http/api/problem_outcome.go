@@ -50,7 +50,7 @@ func ProblemOfRejection(rejection *event.Rejection) *Problem {
 	case code == wire.CodeVersionConflict:
 		outcome.Kind = event.Conflict
 	case code == wire.CodePermissionDenied, code == wire.CodePrincipalInvalid,
-		code == wire.CodePrincipalExpired:
+		code == wire.CodePrincipalExpired, code == wire.CodeLegalHold:
 		outcome.Kind = event.Denied
 	case code == invalidProblemCode(code), code == wire.CodeInvalidDataSubject:
 		outcome.Kind = event.Invalid

@@ -46,7 +46,7 @@ func (s *Set) ExplainQuery(p principal.Principal, query string) (Explanation, er
 	relations, decisions := s.applyingTo(p).decideCombinations(p, query)
 	row := slices.IndexFunc(decisions, func(d Decision) bool { return d.Allowed })
 	if row < 0 {
-		row = max(0, slices.IndexFunc(decisions, Decision.isForbidden))
+		row = max(0, slices.IndexFunc(decisions, Decision.IsForbidden))
 	}
 
 	eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, combination(row).of(relations))

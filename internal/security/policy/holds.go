@@ -69,5 +69,5 @@ func (s *Set) findHold(r *Request) (denial Decision, ok bool) {
 	}
 
 	denial = (&Set{policies: s.holds}).decide(eval)
-	return denial, denial.isForbidden()
+	return denial, denial.IsForbidden()
 }

@@ -82,15 +82,15 @@ func (s *Set) decideCombinations(p principal.Principal, query string) (relations
 // is none, it returns DefaultDeny.
 func (s *Set) DeniedBy(p principal.Principal, query string) string {
 	_, decisions := s.decideCombinations(p, query)
-	if i := slices.IndexFunc(decisions, Decision.isForbidden); i >= 0 {
+	if i := slices.IndexFunc(decisions, Decision.IsForbidden); i >= 0 {
 		return decisions[i].Policy
 	}
 
 	return DefaultDeny
 }
 
-// isForbidden reports whether a policy has denied the request, as opposed to no policy permitting it.
-func (d Decision) isForbidden() bool { return !d.Allowed && d.Policy != DefaultDeny }
+// IsForbidden reports whether a policy has denied the request, as opposed to no policy permitting it.
+func (d Decision) IsForbidden() bool { return !d.Allowed && d.Policy != DefaultDeny }
 
 // addTestedRelations records which relations a policy tests for which queries. It fails if the decision about a row
 // could depend on more than the relations that the principal is in.

@@ -95,8 +95,8 @@ const (
 const bodySize = 256
 
 // decide calls the application's handlers, and leaves the decision in h.scratch.decision. It returns a rejection if the
-// handlers reject the command, panic or fail. Any other error, except for needsTrialError, means that the store has
-// failed.
+// handlers reject the command, panic or fail. Any other error, except for needsTrialError and heldError, means that the
+// store has failed.
 func (h *commandHandler) decide(part *partition, att *attempt) error {
 	err := usercode.Catch(func() error { return h.decideUnprotected(part, att) })
 	if h.reportIfPanic(part, att.cmd, att.trial, err) {
@@ -127,6 +127,11 @@ func (h *commandHandler) decideUnprotected(part *partition, att *attempt) (err e
 	}
 
 	if err != nil {
+		return err
+	}
+
+	// This comes first, because a hold cannot keep data that has already been erased.
+	if err := h.checkHolds(att.cmd); err != nil {
 		return err
 	}
 

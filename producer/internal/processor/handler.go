@@ -349,6 +349,11 @@ func (h *commandHandler) process(
 		claims, err = part.checkUnique(result.changes)
 	}
 
+	if held, isHeld := errors.AsType[*heldError](err); isHeld {
+		h.setHeld(rec, cmd, held, outcome)
+		return nil
+	}
+
 	outcome.Variant = current.recordedVariant
 	rejection, rejected := errors.AsType[*event.Rejection](err)
 	switch {

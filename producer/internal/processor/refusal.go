@@ -32,6 +32,11 @@ func causedRefusalOf(
 		return causedRefusal{}, false
 	}
 
+	// A deadline waits for the end of a legal hold, and loses nothing.
+	if cmd.Deadline != "" && outcome.Code == wire.CodeLegalHold {
+		return causedRefusal{}, false
+	}
+
 	message := outcome.Explanation()
 	if isPersonal && outcome.HasApplicationText() { // The field errors of a handler are likely to quote values.
 		message = outcome.Message
