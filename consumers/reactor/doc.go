@@ -3,6 +3,6 @@
 //
 // The commands are produced in the Kafka transaction that commits the reactor's offset, and their IDs are derived from
 // the event, so each command is executed exactly once. If the function panics, the event goes to the dead-letter queue
-// (`cqrsflow jobs`). The same applies to a command that fails for any reason other than a rejection by its
-// aggregate.
+// (`cqrsflow jobs`). The same applies to a command that is refused. If its aggregate has rejected it, only an operator
+// retries or drops it.
 package reactor

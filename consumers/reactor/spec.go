@@ -63,8 +63,8 @@ type reaction = hidden.Value[func(*event.Recorded) iter.Seq2[event.StreamID, pro
 // are dead-lettered.
 //
 // The command may be a transaction. It is sent in the event's tenant, and has the event's Time. The reactor does not
-// wait for the outcome. If the sender must learn that a command was declined, the receiving aggregate should record
-// that as an event instead of rejecting the command.
+// wait for the outcome. A rejected command becomes a dead job, which an operator retries or drops. To compensate
+// without an operator, let the receiving aggregate record its refusal as an event instead.
 func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamID, C)) Handler {
 	if react == nil {
 		return OnEach[E, C](nil)

@@ -35,6 +35,8 @@ import (
 type effects struct {
 	// failingGuest is the name of a guest whose registration panics.
 	failingGuest atomic.Value
+	// unwantedGuest is the name of a guest whose registration is rejected.
+	unwantedGuest atomic.Value
 	// mailIsDown makes the subscriber fail.
 	mailIsDown atomic.Bool
 
@@ -64,6 +66,9 @@ func (p *effects) guests() *decider.Aggregate[*hotelv1.Guest] {
 		decider.Handle(func(_ decider.CommandInfo, s *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
 			if cmd.Name == p.failingGuest.Load() {
 				panic("a bug")
+			}
+			if cmd.Name == p.unwantedGuest.Load() {
+				return nil, event.Reject("unwanted", "%s is not welcome", cmd.Name)
 			}
 
 			return decider.Events{&hotelv1.Registered{Name: cmd.Name, Country: s.Country + "x"}}, nil
@@ -256,6 +261,25 @@ func TestASubscribersCommandForAnErasedEventIsNotCarriedOutAgain(t *testing.T) {
 	require.Empty(t, redone.Skipped)
 	require.ErrorContains(t, <-results, "command_id_reused", "without the name, it is a different command")
 	assert.Contains(t, awaitDeadLetters(t, s.App, "payments")[0].Error, "each attempt must send the same command")
+}
+
+func TestARejectedCommandOfAReactorDelaysNoErasure(t *testing.T) {
+	t.Parallel()
+	var program effects
+	program.unwantedGuest.Store("Uma")
+	s := newErasureSystem(t)
+	ctx := t.Context()
+	s.restart(t, nil, program.parts(false)...)
+	mustSend(ctx, t, s.App, program.guests(), "u", &hotelv1.Register{Name: "Ursula"})
+	mustSend(ctx, t, s.App, hotel.Bookings, "b-1", bookingOf("g-0", "Host", companion("u", "Uma")))
+	awaitDeadLetters(t, s.App, "registrations")
+
+	receipt := mustErase(ctx, t, s.App, "u", personaldata.StatusComplete)
+	assert.Len(t, receipt.Streams, 2, "the streams of the job's event and of its command")
+
+	job := awaitDeadLetters(t, s.App, "registrations")[0]
+	assert.Equal(t, jobs.Dead, job.State)
+	assert.Equal(t, "hotel.v1.Register: rejected with the code unwanted", job.Error)
 }
 
 func TestErasureDoesNotChangeEffects(t *testing.T) {

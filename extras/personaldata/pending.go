@@ -223,7 +223,8 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 	for _, letter := range letters {
 		stream, isErased := streams[logStream{log: letter.Log, key: letter.Stream}]
 		isLater := stream.Version > 0 && letter.Source == jobs.SourceEvents && letter.Offset > stream.Offset
-		if !isErased || isLater || letter.NeedsReview { // Anybody can cause an unverified dead letter.
+		// A rejection has no data, and anybody can cause an unverified dead letter.
+		if !isErased || isLater || letter.IsRejection || letter.NeedsReview {
 			continue
 		}
 

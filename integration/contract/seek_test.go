@@ -19,7 +19,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // immovable contains what an operator is told about each consumer that a seek cannot move.
@@ -259,7 +261,7 @@ func TestAForgedCauseHasNoEffect(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave("eve", "rejected")
 	s.feed("eve")
-	s.awaitCalls(t, reactor, "eve", 1)
+	s.mustDrop(t, s.awaitDeadJob(t, reactor))
 	s.awaitIdle(t, reactor)
 	s.awaitCalls(t, retrying, "eve", 1)
 	s.dropWaiting(t, retrying)
@@ -306,11 +308,51 @@ func TestAReplaySendsTheCommandsThatWereSkipped(t *testing.T) {
 }
 
 // Somebody may have acted on the rejection.
-func TestAReactorRepeatsRejectedCommandsOnlyIfTheyAreConfirmed(t *testing.T) {
+func TestOnlyAnOperatorRetriesAReactorsRejectedCommand(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave("settled", "rejected")
 	s.feed("settled")
-	s.awaitStatus(t, subscriber.name, "the rejection does not stop the partition", hasDeadLetter)
+	assert.Regexp(t, `Note: rejected with the code unwanted$`, s.awaitDeadJob(t, reactor).Error)
+	s.feed("later")
+	s.awaitEffects(t, reactor, "later", 1)
+	s.functions.behave("settled", succeed)
+
+	redo := s.jobs().Plan(t, "redo", reactor.name, "--stream", "booking/settled", "--rejected")
+	assert.Contains(t, redo.Text, "retry or drop that job")
+
+	plan := s.planReplay(t, reactor, longAgo)
+	assert.NotContains(t, plan.Text, "--repeat-rejected")
+	s.must(t, plan.Confirmation...)
+	s.awaitHandled(t, reactor, "later", 2)
+
+	s.restoreBackup()
+	s.feed("last")
+	s.awaitEffects(t, reactor, "last", 1)
+	assert.Regexp(t, `Note: rejected with the code unwanted$`, s.awaitDeadJob(t, reactor).Error)
+	s.requireNoEffect(t, reactor, "settled")
+
+	s.jobs().Apply(t, "retry", "--consumer", reactor.name)
+	s.awaitEffects(t, reactor, "settled", 1)
+	s.awaitIdle(t, reactor)
+}
+
+// A null value removes the job, which leaves the rejection as a release without such jobs has recorded it.
+func TestAReactorRepeatsRejectionsWithoutJobsOnlyIfTheyAreConfirmed(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("settled", "rejected")
+	s.feed("settled")
+	job := s.awaitDeadJob(t, reactor)
+	letter := record.DeadLetter{
+		Cause:     wire.Cause{Reactor: reactor.name, Event: job.Cause},
+		CommandID: job.CommandID,
+		Stream:    job.Stream,
+		Partition: job.Partition,
+	}
+	client, err := kgo.NewClient(append(s.kafka.Opts(), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	require.NoError(t, err)
+	defer client.Close()
+	require.NoError(t, client.ProduceSync(t.Context(), letter.Tombstone(s.Topic("guest.dead-letters"))).FirstErr())
+
 	s.feed("later")
 	s.awaitEffects(t, reactor, "later", 1)
 	s.functions.behave("settled", succeed)

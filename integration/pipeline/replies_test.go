@@ -125,7 +125,8 @@ func TestRepliesAndRefusals(t *testing.T) {
 	t.Run("the refused commands of a reactor can be found", func(t *testing.T) {
 		s.send(t, "profiles/p/link", `{"guestId": "echo"}`)
 
-		s.awaitOutput(t, "refused commands in the last 24 hours: 1;", "consumer", "list", "echo")
+		s.awaitOutput(t, "rejected with the code empty", "jobs", "list", "--consumer", "echo")
+		s.awaitOutput(t, "nobody", "refusals", "--sender", "reactor:echo")
 		assert.Equal(t, `["nobody"]`, s.refused(t, "--sender", "reactor:echo"))
 		assert.Contains(t, s.CLI(t, "stream", "show", "profile/nobody").Stderr, "with empty: the text is empty")
 	})

@@ -135,7 +135,6 @@ func (r *run) move(p *process, consumer, to string, repeatsRejected bool) (got s
 				return seekPlan{Skips: hiddenSkips}
 			}
 
-			r.journal.record(func(f *facts) { f.performed["repeat-rejected"] = true })
 			listed, _ := r.postForResponse(seekURL+url.Values{"to": {to}}.Encode(), nil)
 			query.Del("repeatRejected") // The API rejects an empty parameter.
 			if confirmation := gjson.GetBytes(listed.Body, "rejected.confirmation").Str; confirmation != "" {

@@ -34,7 +34,7 @@ type facts struct {
 	erasureEndedAt time.Time
 	// reactorBlamedAt is when the last receipt was requested that is pending because of the reactor.
 	reactorBlamedAt time.Time
-	// waivers are the rejected commands of consumers that the operator has dropped, or has settled by hand.
+	// waivers are the rejected commands of consumers that the operator has dropped.
 	waivers []waiver
 	// skips counts the events and records that seeks have said they would skip, by consumer.
 	skips map[string]int
@@ -123,7 +123,7 @@ type erasure struct {
 // waiver is an operator's decision that a consumer's rejected command is not to be carried out.
 type waiver struct {
 	consumer, ref string
-	// decided is a time after the rejection, and after the drop of its dead letter if it had one.
+	// decided is a time after the drop of its dead letter.
 	decided time.Time
 }
 

@@ -150,20 +150,13 @@ func senderOf(e message) string {
 // checkWaivers requires that a rejected command stays without effect once the operator has dealt with it.
 func checkWaivers(f facts, log eventLog) error {
 	// A second attempt can be on its way while the operator drops the dead letter of the first one.
-	mayOverlap := f.mayDelayCommands()
-
-	// A redo decides a reactor's rejected commands again if the operator confirms that, or the history has lost them.
-	mayDecideAgain := f.performedAny("repeat-rejected") || (f.performedAny("seek") && f.performedAny("restore"))
+	if f.mayDelayCommands() {
+		return nil
+	}
 
 	var errs []error
 	for _, w := range f.waivers {
-		isExcused := mayOverlap
-		if w.consumer == bank.Reactor {
-			isExcused = mayDecideAgain
-		}
-
-		isBinding := f.stands(w.decided) && !isExcused
-		if isBinding && log.countCredits(w.ref) > 0 {
+		if f.stands(w.decided) && log.countCredits(w.ref) > 0 {
 			errs = append(errs,
 				lawEffects.violated("%s has carried out %s after its rejection was settled", w.consumer, w.ref))
 		}

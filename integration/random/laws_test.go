@@ -117,9 +117,23 @@ func (r *run) checkVersions() error {
 	return err
 }
 
-// readOverdrafts returns the refs of the credits that an account has ever rejected, also before a restore.
+// readOverdrafts returns the refs of the credits that an account has ever rejected. It leaves out those of the
+// reactor, which may be missing only after an operator has dropped their jobs.
 func (r *run) readOverdrafts() (map[string]bool, error) {
+	outcomes, err := r.readAccountOutcomes()
 	refs := map[string]bool{}
+	for _, outcome := range outcomes {
+		if o, found := findOverdraft(outcome.Message); found && outcome.principal != reactorPrincipal {
+			refs[o.ref] = true
+		}
+	}
+
+	return refs, err
+}
+
+// readAccountOutcomes returns the outcomes of the commands to the accounts, also those from before a restore.
+func (r *run) readAccountOutcomes() ([]outcome, error) {
+	var all []validate.Record
 	d := r.deployed()
 	for _, prefix := range append(slices.Clone(d.formerPrefixes), d.prefix) {
 		records, err := validate.ReadTopic(r.ctx, r.target(), prefix+".bank.outcomes")
@@ -127,17 +141,8 @@ func (r *run) readOverdrafts() (map[string]bool, error) {
 			return nil, err
 		}
 
-		outcomes, err := parseOutcomes(records)
-		if err != nil {
-			return nil, err
-		}
-
-		for _, outcome := range outcomes {
-			if o, found := findOverdraft(outcome.Message); found {
-				refs[o.ref] = true
-			}
-		}
+		all = append(all, records...)
 	}
 
-	return refs, nil
+	return parseOutcomes(all)
 }

@@ -129,6 +129,7 @@ type outcome struct {
 	// principal is the verified sender of the command, or empty.
 	principal string
 	command   commandPosition
+	commandID string
 }
 
 // The principals of the program's consumers. Subscribers and workers send as the application.
@@ -157,7 +158,12 @@ func (m message) position() commandPosition {
 
 func parseOutcomes(records []validate.Record) (outcomes []outcome, err error) {
 	for _, record := range records {
-		o := outcome{Outcome: &cqrsflowv1.Outcome{}, principal: record.Headers["cqrs-auth"], command: commandOf(record)}
+		o := outcome{
+			Outcome:   &cqrsflowv1.Outcome{},
+			principal: record.Headers["cqrs-auth"],
+			command:   commandOf(record),
+			commandID: record.Headers["ce_causationid"],
+		}
 		if err := proto.Unmarshal(record.Value, o.Outcome); err != nil {
 			return nil, fmt.Errorf("%v: %w", &record, err)
 		}

@@ -115,7 +115,7 @@ func (r *run) verbFor(f facts, job jobs.Job) (verb jobs.Verb, isJustified bool) 
 	case job.NeedsReview: // The record has the command of a dropped record.
 		isEarlierDrop := func(r repair) bool { return r.mayHaveDropped() && queueOf(r.job) == queueOf(job) }
 		return jobs.Drop, slices.ContainsFunc(f.repairs, isEarlierDrop)
-	case isOverdraft:
+	case isOverdraft || isRejectedByAccount(job):
 		return jobs.Drop, true
 	case strings.Contains(job.Error, "personal fields of the event have been erased"):
 		// A key file lacks the keys that are retained for effects, a redo returns to events whose keys are gone, and

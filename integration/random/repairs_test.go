@@ -175,8 +175,13 @@ func (r *run) request(p *process, verb jobs.Verb, selected ...jobs.Job) (changed
 		}
 
 		r.journal.record(func(f *facts) { f.repairs[first+i] = got })
-		if o, found := findOverdraft(job.Error); found && got.mayHaveDropped() {
-			r.waive(waiver{job.Consumer, o.ref, got.answered})
+		if !got.mayHaveDropped() {
+			continue
+		}
+
+		if o, found := r.overdraftOf(job); found {
+			waived := waiver{job.Consumer, o.ref, got.answered}
+			r.journal.record(func(f *facts) { f.waivers = append(f.waivers, waived) })
 		}
 	}
 
@@ -189,10 +194,6 @@ func pathOf(verb jobs.Verb) string { return "/" + strings.ReplaceAll(string(verb
 // redo repeats the events of a consumer since a time. Two operators confirm the same plan at once.
 func (r *run) redo(s step, consumer string, since time.Time) {
 	rejected := repeatsRejected(s)
-	if rejected && consumer == bank.Reactor {
-		r.journal.record(func(f *facts) { f.performed["repeat-rejected"] = true })
-	}
-
 	asked := time.Now()
 	var planned jobs.RedoPlan
 	selection := harness.Object{"consumer": consumer, "from": cmp.Or(since, time.Unix(1, 0)), "rejected": rejected}

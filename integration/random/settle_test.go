@@ -5,11 +5,9 @@ package random_test
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
-	"time"
+	"strings"
 
-	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
@@ -40,38 +38,37 @@ func (r *run) settleRejections(s step) {
 	r.pause(s.lasts)
 	r.awaitRestore()
 	p := r.processes[s.process]
-
-	// The rejections of inbound topics and subscribers are dead letters.
 	dead, err := r.listJobs(p, "state=dead")
 	r.logFailure("jobs list", err)
 	for _, job := range dead {
-		if o, found := findOverdraft(job.Error); found && len(r.request(p, jobs.Drop, job)) > 0 {
-			r.takeByHand(s, o)
-		}
-	}
-
-	// Those of reactors are only outcomes.
-	asked := time.Now()
-	target := r.target()
-	records, err := validate.ReadTopic(r.ctx, target, target.Topic("bank.outcomes"))
-	r.logFailure("reading the outcomes", err)
-	outcomes, err := parseOutcomes(records)
-	r.must(err)
-	for _, outcome := range outcomes {
-		o, found := findOverdraft(outcome.Message)
-		if found && outcome.principal == reactorPrincipal && r.waive(waiver{bank.Reactor, o.ref, asked}) {
+		if o, found := r.overdraftOf(job); found && len(r.request(p, jobs.Drop, job)) > 0 {
 			r.takeByHand(s, o)
 		}
 	}
 }
 
-// waive records a waiver, and reports whether it is the first one for its command.
-func (r *run) waive(w waiver) (isFirst bool) {
-	r.journal.record(func(f *facts) {
-		isFirst = !slices.ContainsFunc(f.waivers, func(other waiver) bool { return other.ref == w.ref })
-		f.waivers = append(f.waivers, w)
-	})
-	return isFirst
+// isRejectedByAccount reports whether a job is a command of the reactor that an account has rejected.
+func isRejectedByAccount(job jobs.Job) bool {
+	return job.Consumer == bank.Reactor && strings.HasSuffix(job.Error, "rejected with the code insufficient_funds")
+}
+
+// overdraftOf returns the rejection that has made a job fail. The job of a reactor lacks the message, so the operator
+// looks up the outcome.
+func (r *run) overdraftOf(job jobs.Job) (o overdraft, found bool) {
+	if !isRejectedByAccount(job) {
+		return findOverdraft(job.Error)
+	}
+
+	outcomes, err := r.readAccountOutcomes()
+	r.logFailure("reading the outcomes", err)
+	for _, outcome := range outcomes {
+		o, found := findOverdraft(outcome.Message)
+		if found && outcome.commandID == job.CommandID && o.account.String() == job.StreamName() {
+			return o, true
+		}
+	}
+
+	return overdraft{}, false
 }
 
 // takeByHand takes the amount after the customer has paid in more than enough.

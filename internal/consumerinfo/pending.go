@@ -73,7 +73,8 @@ func (r ReplayRange) Contains(at event.Position) bool {
 	return PartitionOf(at) == PartitionOf(r.First) && r.First.Offset <= at.Offset && at.Offset < r.End
 }
 
-// DeadCommand is a dead-lettered command of a reactor. ReadAgain and Unverified are those of record.DeadLetter.
+// DeadCommand is a dead-lettered command of a reactor. Rejection, ReadAgain and Unverified are those of
+// record.DeadLetter.
 type DeadCommand struct {
 	Event event.Position `json:"event"`
 	PendingCommand
@@ -81,8 +82,9 @@ type DeadCommand struct {
 	Tenant    string `json:"tenant,omitempty"`
 	Aggregate string `json:"aggregate"`
 
-	ReadAgain  bool `json:"readAgain,omitempty"`
-	Unverified bool `json:"unverified,omitempty"`
+	Rejection  string `json:"rejection,omitempty"`
+	ReadAgain  bool   `json:"readAgain,omitempty"`
+	Unverified bool   `json:"unverified,omitempty"`
 	// Dropped is true if an operator has dropped the command.
 	Dropped bool `json:"dropped,omitempty"`
 }

@@ -137,6 +137,8 @@ type Job struct {
 	DueAt       *time.Time     `json:"dueAt,omitempty" doc:"The earliest time of the next retry."`
 	NeedsReview bool           `json:"needsReview,omitempty" doc:"True if the job can only be retried alone."`
 	Drop        *Action        `json:"drop,omitempty" doc:"Who has dropped the job, and why."`
+	// IsRejection is true for a reactor's command that its handler has rejected. Such a job has no personal data.
+	IsRejection bool `json:"-"`
 }
 
 // Counts contains the numbers of unfinished jobs by state.

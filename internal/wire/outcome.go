@@ -64,8 +64,8 @@ type Outcome struct {
 	// Signature is a hash of the command's signature. It is set if the command was refused, or is a repetition.
 	// The processor uses it to recognize copies of the command's record.
 	Signature []byte
-	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
-	// command can be sent again, so this outcome is not final.
+	// DeadLettered is true if a reactor's command is a dead letter for a reason other than a rejection by its handler.
+	// A caller who awaits the saga then keeps waiting, whereas a rejection is reported at once.
 	DeadLettered bool
 	// Unverified is true if the command names a reactor as its cause, but lacks the signature of the reactors.
 	Unverified bool

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -23,8 +24,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// The rejection of a reactor's command is final, so somebody may have acted on it. A seek after a lost position
-// would have the command decided again, because it has appended no events.
+// A rejected command of a reactor is a job, which a seek leaves alone. But a rejection has no job if an earlier release
+// has decided it, or if Kafka has lost the job. Somebody may have acted on such a rejection, and a seek would have the
+// command decided again, because it has appended no events.
 
 const (
 	// historyTimeout limits the wait for the latest rejections.
@@ -53,7 +55,10 @@ func (a *Admin) findRejected(ctx context.Context, reactor string, plan operator.
 	}
 
 	rejections, err := readstore.ReactorRejections(ctx, a.Store.Pool(), reactor, since.Add(-wire.MaxClockSkew))
-	if len(rejections) > 0 && plan.Repeats <= maxComparedEvents {
+	if len(rejections) > 0 {
+		rejections, err = a.withoutJobs(ctx, reactor, rejections)
+	}
+	if err == nil && len(rejections) > 0 && plan.Repeats <= maxComparedEvents {
 		rejections, err = a.causedBy(ctx, reactor, spans, rejections)
 	}
 	if err != nil || len(rejections) == 0 {
@@ -63,7 +68,7 @@ func (a *Admin) findRejected(ctx context.Context, reactor string, plan operator.
 	rejected := &operator.Rejected{Count: len(rejections)}
 	digest := sha256.New()
 	for _, r := range rejections {
-		stream := event.Address{Tenant: r.Tenant, Aggregate: r.Aggregate, Stream: event.StreamID(r.Stream)}.String()
+		stream := addressOf(r).String()
 		fmt.Fprintln(digest, stream, r.CommandID)
 		if len(rejected.Commands) < maxListedRejections {
 			command := operator.RejectedCommand{
@@ -76,6 +81,22 @@ func (a *Admin) findRejected(ctx context.Context, reactor string, plan operator.
 
 	rejected.Confirmation = fmt.Sprintf("%.6x", digest.Sum(nil))
 	return rejected, nil
+}
+
+func addressOf(r readstore.Refusal) event.Address {
+	return event.Address{Tenant: r.Tenant, Aggregate: r.Aggregate, Stream: event.StreamID(r.Stream)}
+}
+
+// withoutJobs returns the rejections whose commands are neither dead nor dropped.
+func (a *Admin) withoutJobs(
+	ctx context.Context, reactor string, rejections []readstore.Refusal,
+) ([]readstore.Refusal, error) {
+	hasJob := map[string]bool{}
+	filter := jobs.Filter{Consumer: reactor, States: []jobs.State{jobs.Waiting, jobs.Dead, jobs.Dropped}}
+	err := a.EachJob(ctx, filter, func(job jobs.Job) { hasJob[job.Input] = true })
+	return slices.DeleteFunc(rejections, func(r readstore.Refusal) bool {
+		return hasJob[reactors.CommandName(r.CommandID, addressOf(r))]
+	}), err
 }
 
 // repeatedSpans returns the ranges that a plan repeats, by log, and the time of their first event.

@@ -104,8 +104,8 @@ const (
 	noteNewCommands = "Warning: a command is new, and takes effect in addition to the former one, if a release has " +
 		"changed its stream or its key, or for a reactor its type or its number. The same applies to the inputs from " +
 		"before signatures were enabled, and from before an import or a restore with --tenant or --rename-aggregate."
-	noteUnknownRejections = "The rejected commands from before a restore, and those older than " +
-		"history.rejection_retention, are no longer known. They are decided again without being listed."
+	noteUnknownRejections = "Rejected commands that are dead or dropped jobs stay so. Any others are decided again, " +
+		"and are not listed if they are from before a restore, or older than history.rejection_retention."
 )
 
 // explain adds the notes that all kinds of consumers share.

@@ -84,7 +84,7 @@ func (c *commandTarget) records(enc *record.Encoder, e *sourceEvent, wanted sele
 	out := make([]*kgo.Record, 0, len(caused))
 	for i := range caused {
 		command := &caused[i]
-		if wanted.isReadAgain && wanted.leavesOut(droppedCommand(command.ID, command.Address())) {
+		if wanted.isReadAgain && wanted.leavesOut(CommandName(command.ID, command.Address())) {
 			continue
 		}
 

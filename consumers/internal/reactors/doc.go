@@ -31,13 +31,13 @@
 //
 // # Dead-lettered commands
 //
-// A command can fail for a reason other than a rejection by its aggregate: during a rolling update, its type may not
-// be registered in the processor yet. The processor then writes the command to the dead-letter topic of the command's
-// aggregate type. The reactor derives the command from its event again, with the same ID and a new signature
+// A command can be refused: its handler may reject it, or during a rolling update, the processor may not know its
+// type yet. The processor then writes the command to the dead-letter topic of the command's aggregate type. For a
+// retry, the reactor derives the command from its event again, with the same ID and a new signature
 // (resend.go). It may do that twice, which does no harm: the processor returns the first outcome for a repeated ID.
 // The reactor refuses if the current code has another command in that place (others.go). Later commands do not wait for
-// a dead-lettered command. Only an operator can send a command again whose signature the processor
-// could not verify.
+// a dead-lettered command. Only an operator can send a command again that its handler has rejected, or whose
+// signature the processor could not verify.
 //
 // # Jobs
 //

@@ -39,8 +39,13 @@ type droppedValue struct {
 // droppedEvent returns the name of the event at an offset.
 func droppedEvent(offset int64) string { return strconv.FormatInt(offset, 10) }
 
-// droppedCommand returns the name of a command.
-func droppedCommand(id string, to event.Address) string { return id + "#" + to.String() }
+// CommandName returns the name of a command, which is also the input of its job.
+func CommandName(id string, to event.Address) string { return id + "#" + to.String() }
+
+// nameOf returns the name of a dead letter's command.
+func nameOf(letter record.DeadLetter) string {
+	return CommandName(letter.CommandID, letter.Stream.In(letter.Aggregate))
+}
 
 func droppedKey(reactor, name string) []byte { return []byte(reactor + droppedSeparator + name) }
 
@@ -110,8 +115,7 @@ func (s droppedSet) coversEvent(ptr pointer) bool {
 // coversCommand reports whether a dead-lettered command has been dropped. An unverified command also counts as dropped
 // if its event does.
 func (s droppedSet) coversCommand(letter record.DeadLetter) bool {
-	name := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
-	return s.contains(name) || (letter.Unverified && s.contains(droppedEvent(letter.Cause.Event.Offset)))
+	return s.contains(nameOf(letter)) || (letter.Unverified && s.contains(droppedEvent(letter.Cause.Event.Offset)))
 }
 
 // removeLost removes and returns the drops from before a loss of events that concern the offsets from firstNew on.

@@ -98,7 +98,7 @@ func (d *deadLetterIndex) eachDrop(partition event.Position, visit func(jobs.Job
 // commandSubject describes a dead-lettered command. Each unverified dead letter is an input of its own, because a
 // forger can give it the ID of a real command.
 func commandSubject(letter record.DeadLetter) jobs.Subject {
-	input := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
+	input := nameOf(letter)
 	if letter.Unverified {
 		input = fmt.Sprintf("?%d@%d#%s#%s", letter.Offset, letter.DeadLetteredAt.UnixMicro(), letter.Cause.Event, input)
 	}
@@ -123,6 +123,7 @@ func (r *Reactor) commandJob(letter record.DeadLetter) jobs.Job {
 	job.Error = letter.Command + ": " + letter.Reason
 	job.DueAt = r.resendTime(letter)
 	job.NeedsReview = letter.Unverified
+	job.IsRejection = letter.Rejection != ""
 	return job
 }
 

@@ -83,8 +83,12 @@ func (r *Reactor) readPending(
 		return pending, err
 	}
 
+	rejections := map[string]int{} // the number of attempts, by the command's name
 	for _, letter := range letters.list(func(record.DeadLetter) bool { return true }) {
 		work.addCommand(letter)
+		if letter.Rejection != "" {
+			rejections[nameOf(letter)] = letter.Cause.Failures
+		}
 	}
 
 	for _, position := range partitions {
@@ -93,6 +97,11 @@ func (r *Reactor) readPending(
 		}
 
 		undecided, err := r.readUndecided(ctx, position, decided[position])
+
+		// A command that has been rejected since then must not also count as one that is sent without an operator.
+		undecided = slices.DeleteFunc(undecided, func(c record.DeadLetter) bool {
+			return c.Cause.Failures < rejections[nameOf(c)]
+		})
 		if err == nil && len(undecided) > 0 {
 			undecided, err = verify(ctx, position, undecided)
 		}
@@ -151,7 +160,8 @@ func (w *pendingWork) addCommand(c record.DeadLetter) {
 }
 
 // unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it. The
-// events of DeadCommands are among the result's Events, unless the command is unverified or dropped.
+// events of DeadCommands are among the result's Events, unless the command is unverified, dropped, or rejected and not
+// being retried.
 func (r *Reactor) unfinished(ctx context.Context) (consumerinfo.Pending, error) {
 	decided, err := r.readDecided(ctx)
 	if err != nil {
@@ -159,12 +169,18 @@ func (r *Reactor) unfinished(ctx context.Context) (consumerinfo.Pending, error) 
 	}
 
 	// None of these commands has an outcome yet.
+	isUndecided := map[consumerinfo.PendingCommand]bool{}
 	withoutOutcomes := func(_ context.Context, _ event.Position, all []record.DeadLetter) ([]record.DeadLetter, error) {
+		for _, command := range all {
+			isUndecided[deadCommandOf(command).PendingCommand] = true
+		}
+
 		return all, nil
 	}
 	pending, err := r.readPending(ctx, decided, withoutOutcomes)
 	for _, command := range pending.DeadCommands {
-		if !command.Unverified && !command.Dropped {
+		isAtRest := command.Rejection != "" && !isUndecided[command.PendingCommand]
+		if !command.Unverified && !command.Dropped && !isAtRest {
 			pending.Events = append(pending.Events, consumerinfo.PendingEvent{Event: command.Event})
 		}
 	}
@@ -274,7 +290,7 @@ func (r *Reactor) applyOutcomes(
 			commands[i].Unverified = outcome.Unverified
 			commands[i].Automatic = !outcome.Unverified
 
-			// The processor dead-letters every other command that fails.
+			// Every other command that fails has DeadLettered.
 			hasFailed := outcome.Kind != event.Accepted && outcome.Kind != event.Rejected
 			isCopy[outcome.CommandOffset] = outcome.Replayed || (hasFailed && !outcome.DeadLettered)
 		}
@@ -294,6 +310,7 @@ func deadCommandOf(c record.DeadLetter) consumerinfo.DeadCommand {
 		PendingCommand: command,
 		Tenant:         to.Tenant,
 		Aggregate:      to.Aggregate,
+		Rejection:      c.Rejection,
 		ReadAgain:      c.ReadAgain,
 		Unverified:     c.Unverified,
 	}

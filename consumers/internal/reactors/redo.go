@@ -65,9 +65,12 @@ func (r *Reactor) NewRedo(ctx context.Context) (*Redo, error) {
 	}
 
 	for _, command := range pending.DeadCommands {
+		if command.Rejection != "" && !command.Dropped {
+			redo.refusals[command.Event] = "it has a rejected command, which is a dead job; retry or drop that job"
+		}
 		if command.Dropped {
 			to := event.Address{Tenant: command.Tenant, Aggregate: command.Aggregate, Stream: command.Stream}
-			redo.dropped[droppedCommand(command.ID, to)] = true
+			redo.dropped[CommandName(command.ID, to)] = true
 			redo.hasDrops[command.Event] = true
 		}
 	}
@@ -141,7 +144,7 @@ func (d *Redo) derive(e *sourceEvent) (commands []*outgoing, _ error) {
 	}
 
 	for _, command := range caused {
-		if d.dropped[droppedCommand(command.ID, command.Address())] {
+		if d.dropped[CommandName(command.ID, command.Address())] {
 			continue
 		}
 

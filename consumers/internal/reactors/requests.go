@@ -79,7 +79,7 @@ func (r *Reactor) refuseUndecided(ctx context.Context, selected []jobs.Job, refu
 		}
 
 		for _, command := range undecided {
-			id := jobs.NewID(r.cfg.Name, droppedCommand(command.CommandID, command.Stream.In(command.Aggregate)))
+			id := jobs.NewID(r.cfg.Name, nameOf(command))
 			if failures, isSelected := attempts[id]; isSelected && command.Cause.Failures >= failures {
 				refusals[id] = "it has been sent again, and may still be accepted; wait until it has been decided"
 			}

@@ -140,7 +140,7 @@ func (d *deadCommandNames) update(ctx context.Context, r *Reactor) error {
 
 	for _, letter := range d.letters.commands {
 		if !letter.Unverified {
-			d.names[droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))] = true
+			d.names[nameOf(letter)] = true
 		}
 	}
 

@@ -135,6 +135,8 @@ func (e restoredEvent) deadCommandRecord(
 		return droppedCommandRecord(e.prefix, letter)
 	case command.Unverified:
 		letter.Reason = "no valid signature of a reactor at the time of the backup, so it may be forged"
+	case command.Rejection != "":
+		letter.SetRejection(command.Rejection)
 	}
 
 	return letter.Record(topology.TopicsOf(e.prefix, to.Log()).DeadLetters)

@@ -50,7 +50,7 @@ type selection struct {
 	dropped     droppedSet
 }
 
-// leavesOut reports whether the command with a name (see droppedCommand) is dead or dropped.
+// leavesOut reports whether the command with a name (see CommandName) is dead or dropped.
 func (s selection) leavesOut(name string) bool { return s.dead[name] || s.dropped.contains(name) }
 
 // errTargetChanged ends a session without counting as a failure. The next session begins at once.

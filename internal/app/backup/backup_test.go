@@ -178,7 +178,7 @@ func TestPendingReactionsHappenOnce(t *testing.T) {
 	transfer("b", "d", saga.PoisonEventAmount)   // b/3
 	transfer("b", "d", 1)                        // b/5: dead-lettered behind b/3
 	transfer("c", "d", saga.PoisonCommandAmount) // c/3
-	poll.Until(t, "three reactions are dead-lettered", func() bool { return len(live.jobsOf(r)) == 3 })
+	poll.Until(t, "four reactions are dead-lettered", func() bool { return len(live.jobsOf(r)) == 4 })
 	live.awaitEvents(1, &schoolv1.Credited{})
 	stopReactor()
 	live.send("", "purse/ghost", &schoolv1.OpenWallet{})

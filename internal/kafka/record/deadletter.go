@@ -57,6 +57,8 @@ type DeadLetter struct {
 	Command string `json:"command"`
 	Offset  int64  `json:"offset"`
 	Reason  string `json:"reason"`
+	// Rejection is the code with which the command's handler has rejected the last attempt, or empty.
+	Rejection string `json:"rejection,omitempty"`
 	// Automatic permits retries that no operator has requested.
 	Automatic bool `json:"automatic,omitempty"`
 	// ReleaseMismatch is wire.Outcome.IsReleaseMismatch of the last attempt. The automatic retries then have no limit.
@@ -68,6 +70,15 @@ type DeadLetter struct {
 	Unverified bool `json:"-"`
 	// DeadLetteredAt is when the last attempt failed.
 	DeadLetteredAt time.Time `json:"deadLetteredAt"`
+}
+
+// SetRejection describes a rejection by the command's handler. It leaves out the message, which may quote personal
+// data, so that no erasure has to wait for the dead letter. A retry can therefore follow an erasure, and needs
+// ReadAgain, with which the processor does not store erased data again.
+func (letter *DeadLetter) SetRejection(code string) {
+	letter.Rejection = code
+	letter.Reason = "rejected with the code " + code
+	letter.ReadAgain = true
 }
 
 // deadLetterValue is the record's JSON.

@@ -141,8 +141,8 @@ func (h *History) groupRefusals(ctx context.Context, clause *where) ([]RefusalGr
 // out the commands that have become dead letters.
 func CountReactorRefusals(ctx context.Context, db pg.DB, reactor string, since time.Time) (count int, err error) {
 	err = db.QueryRow(ctx, `SELECT count(*) FROM (SELECT FROM {views}.all_history_refusals
-		WHERE reactor = $1 AND recorded_time >= $2 AND NOT dead_lettered LIMIT $3) AS limited`,
-		reactor, since, MaxCounted).Scan(&count)
+		WHERE reactor = $1 AND recorded_time >= $2 AND kind <> $3 AND NOT dead_lettered LIMIT $4) AS limited`,
+		reactor, since, int(event.Rejected), MaxCounted).Scan(&count)
 	return count, StoreError(ctx, "count the refused commands of "+reactor, err)
 }
 

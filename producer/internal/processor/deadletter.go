@@ -13,23 +13,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// shouldDeadLetter reports whether a command has failed for a reason other than a rejection by the aggregate: the
-// command is unknown to this application, is not permitted, cannot be decided, or is for a deleted stream.
-func shouldDeadLetter(o *wire.Outcome) bool {
-	if o.Kind == event.Rejected {
-		return slices.Contains([]string{
-			wire.CodeInternal, wire.CodeStreamUndecodable,
-			wire.CodeEventTooLarge, wire.CodeRejectedByOperator,
-			wire.CodeOutsideBoundary, wire.CodeTransactionTooLarge,
-			wire.CodeStreamDeleted,
-		}, o.Code)
-	}
-
-	return o.Kind != event.Accepted
+// isRejectedByHandler reports whether the application's own rules have rejected a command. The processor also rejects
+// commands that it cannot decide, or that are for a deleted stream.
+func isRejectedByHandler(o *wire.Outcome) bool {
+	return o.Kind == event.Rejected && !slices.Contains([]string{
+		wire.CodeInternal, wire.CodeStreamUndecodable,
+		wire.CodeEventTooLarge, wire.CodeRejectedByOperator,
+		wire.CodeOutsideBoundary, wire.CodeTransactionTooLarge,
+		wire.CodeStreamDeleted,
+	}, o.Code)
 }
 
-// deadLetter writes a reactor's failed command to the dead-letter queue, in the same transaction as its outcome.
-// Otherwise the command would never be sent again. When a retry of the command no longer fails, deadLetter removes the
+// deadLetter writes a reactor's refused command to the dead-letter queue, in the same transaction as its outcome.
+// Otherwise the command would never be sent again. When a retry of the command is accepted, deadLetter removes the
 // dead letter.
 //
 // The record only points to the event, from which the reactor derives the command again. So an attacker who forges a
@@ -53,7 +49,9 @@ func (h *commandHandler) deadLetter(part *partition, rec *kgo.Record, cmd *wire.
 		return nil
 	}
 
-	isDone := !shouldDeadLetter(outcome)
+	// A command that has reached its handler had a valid signature. If that is not the reactors', the cause is forged.
+	isRejected := isRejectedByHandler(outcome)
+	isDone := outcome.Kind == event.Accepted || (isRejected && outcome.Unverified)
 	if !isDone {
 		// If a command with this ID has been accepted, a retry could change nothing. This command differs from it, or
 		// has failed before it was recognized as a repetition, for example because its signature has expired.
@@ -85,6 +83,19 @@ func (h *commandHandler) deadLetter(part *partition, rec *kgo.Record, cmd *wire.
 	letter.Command = outcome.Command
 	letter.Offset = outcome.CommandOffset
 	letter.DeadLetteredAt = outcome.RecordedTime
+	if isRejected {
+		letter.SetRejection(truncateText(outcome.Code))
+	} else {
+		describeFailure(&letter, cmd, outcome)
+		outcome.DeadLettered = true
+	}
+
+	h.emit(record.WithCommand(letter.Record(part.topics.DeadLetters), cmd.ID, rec.Offset))
+	return nil
+}
+
+// describeFailure completes the dead letter of a command that was refused, but not by its handler.
+func describeFailure(letter *record.DeadLetter, cmd *wire.Command, outcome *wire.Outcome) {
 	letter.Reason = truncateText(outcome.Code + ": " + outcome.Explanation())
 	letter.ReleaseMismatch = outcome.IsReleaseMismatch()
 	letter.ReadAgain = cmd.ReadAgain || letter.Unverified // A forged cause can name any old event.
@@ -93,10 +104,6 @@ func (h *commandHandler) deadLetter(part *partition, rec *kgo.Record, cmd *wire.
 	} else {
 		letter.Automatic = outcome.Code != wire.CodeRejectedByOperator && outcome.Code != wire.CodeStreamDeleted
 	}
-
-	outcome.DeadLettered = true
-	h.emit(record.WithCommand(letter.Record(part.topics.DeadLetters), cmd.ID, rec.Offset))
-	return nil
 }
 
 // mayHaveDeadLetter reports whether a command is a reactor's retry or replay.

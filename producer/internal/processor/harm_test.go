@@ -63,8 +63,7 @@ func TestCopiesOfRefusedCommands(t *testing.T) {
 	}
 }
 
-// A reactor's refused command is dead-lettered, unless the aggregate itself rejected it. A successful retry
-// removes the dead letter.
+// A reactor's refused command is dead-lettered. A successful retry removes the dead letter.
 func TestReactorCommandsAreDeadLettered(t *testing.T) {
 	l, keys := newTestEnv(t, 1), signature.Unkeyed()
 	r := &fakeAuthorizer{decide: func(a *AuthorizationRequest) Decision {
@@ -133,6 +132,7 @@ func TestReactorCommandsAreDeadLettered(t *testing.T) {
 		"bug":       {2, true},
 		"forbidden": {1, true},
 		"poisoned":  {1, false},
+		"poor":      {1, false},
 		"expired":   {1, false},
 		"unsigned":  {1, false},
 	}
@@ -140,6 +140,9 @@ func TestReactorCommandsAreDeadLettered(t *testing.T) {
 		if w, ok := want[event.StreamID(c.Stream)]; !ok || w.failures != c.Cause.Failures ||
 			w.automatic != c.Automatic {
 			t.Errorf("got dead letter %+v, want %+v", c, w)
+		}
+		if hasOnlyCode := c.Reason == "rejected with the code "+c.Rejection; hasOnlyCode != (c.Stream == "poor") {
+			t.Errorf("got dead letter %+v, want a code without a message only for the rejected command", c)
 		}
 		if c.ReleaseMismatch != (c.Stream == "new") {
 			t.Errorf("got dead letter %+v, want a release mismatch only for the unknown command", c)

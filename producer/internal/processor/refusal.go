@@ -56,7 +56,7 @@ func causedRefusalOf(
 			"outcome", outcome.Kind.String(),
 			"code", outcome.Code,
 			"message", message,
-			"deadLettered", outcome.DeadLettered,
+			"deadLettered", outcome.DeadLettered || (outcome.Reactor != "" && isRejectedByHandler(outcome)),
 		},
 	}, true
 }
