@@ -42,6 +42,10 @@ type Spec struct {
 	// Apply applies a batch of events in Go. Use it instead of On if the projection must read its tables. Apply must
 	// use tx, and must neither commit it nor roll it back.
 	//
+	// Beside Apply, On has only the handlers for decider.Forgotten and decider.Deleted. Unless Raw is set, they are
+	// required if Apply receives the events of an aggregate type that has personal fields, or is deletable. Such a
+	// handler runs after Apply has got all events up to the handler's event.
+	//
 	// If an event can never be applied, Apply should return the result of consumers.DeadLetter. It may return
 	// PostgreSQL's errors unchanged. After consumers.DeadLetter, an error that the data of an event causes, or a panic,
 	// cqrsflow finds the event and dead-letters it. To do so, it calls Apply again with parts of the batch, possibly
@@ -61,8 +65,7 @@ type Spec struct {
 	// Personal fields stay encrypted in these events, so a stored copy is erased together with the log.
 	Raw bool
 	// Filter, if set, selects events by their envelope. Events for which it returns false are skipped without being
-	// decoded. A handler in On gets decider.Forgotten and decider.Deleted regardless of Filter. With Apply, Filter must
-	// pass these events if the projection stores personal data, or rows of deletable streams.
+	// decoded. A handler in On gets decider.Forgotten and decider.Deleted regardless of Filter.
 	Filter func(*event.Envelope) bool
 
 	// Parallel declares that the order of different streams does not matter, and that no two partitions change the same

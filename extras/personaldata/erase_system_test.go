@@ -297,6 +297,7 @@ var namesProjection = projection.Spec{
 		"00001_names.sql": {Data: []byte("-- +goose Up\nCREATE TABLE names (tenant text NOT NULL);")},
 	},
 	Aggregates: []string{"stay"},
+	On:         []projection.Handler{projection.On(func(*pgx.Batch, *event.Recorded, *decider.Forgotten) {})},
 	Apply: func(ctx context.Context, tx pgx.Tx, batch *projection.Batch) error {
 		for _, e := range batch.Events {
 			forgotten, _ := e.Body.(*decider.Forgotten)

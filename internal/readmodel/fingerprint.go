@@ -22,11 +22,20 @@ type Fingerprint struct {
 	// Migrations contains the checksums of the migration files by number, if the model is Declared but declares
 	// nothing.
 	Migrations map[int64]string `json:"migrations,omitempty"`
+	// Erases is the result of ErasesBesideApply.
+	Erases bool `json:"erases,omitempty"`
+}
+
+// ErasesBesideApply reports whether a model is a projection with Apply that has a handler for erasures. Tables that
+// were filled without that handler may still have erased data.
+func ErasesBesideApply(model ReadModel) bool {
+	eraser, ok := model.(interface{ ErasesBesideApply() bool })
+	return ok && eraser.ErasesBesideApply()
 }
 
 // FingerprintOf returns the fingerprint of a model that has passed CheckModel. It fails if a migration cannot be read.
 func FingerprintOf(model ReadModel) (Fingerprint, error) {
-	fingerprint := Fingerprint{SchemaVersion: model.SchemaVersion()}
+	fingerprint := Fingerprint{SchemaVersion: model.SchemaVersion(), Erases: ErasesBesideApply(model)}
 	if index, ok := model.(SearchIndex); ok {
 		fingerprint.OwnSchemaVersion = index.OwnSchemaVersion()
 		fingerprint.Sources = slices.Sorted(slices.Values(index.Sources()))
@@ -161,6 +170,10 @@ func (c *Changes) compareMigrations(model ReadModel, own, other Fingerprint) {
 	describe := func(change string) string {
 		return fmt.Sprintf("the projection %s %s, but still has version %d: raise its SchemaVersion, so that it is "+
 			"rebuilt", model.Name(), change, own.SchemaVersion)
+	}
+
+	if own.Erases && !other.Erases {
+		c.Conflicts = append(c.Conflicts, describe("has a new handler for erasures, which its rows have missed so far"))
 	}
 
 	applied := slices.Sorted(maps.Keys(other.Migrations))

@@ -5,19 +5,28 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // CheckSpec verifies that the fields of a spec fit together. Errors wrap event.ErrConfig.
 func CheckSpec(spec projection.Spec) error {
-	if spec.Apply != nil && len(spec.On) > 0 {
-		return fmt.Errorf("%w: projection %s has both On and Apply; set only one of them", event.ErrConfig, spec.Name)
+	isOrdinary := func(h projection.Handler) bool { return !isRemoval(h.Event) }
+	if spec.Apply != nil && slices.ContainsFunc(spec.On, isOrdinary) {
+		return fmt.Errorf("%w: projection %s has both On and Apply; beside Apply, On may only handle "+
+			"*decider.Forgotten and *decider.Deleted", event.ErrConfig, spec.Name)
+	}
+
+	if spec.Raw && len(spec.On) > 0 && spec.Apply != nil {
+		return fmt.Errorf("%w: projection %s has both On and Raw, but handlers need decoded events",
+			event.ErrConfig, spec.Name)
 	}
 
 	selectsInput := len(spec.Aggregates) > 0 || spec.Outcomes || spec.Raw
@@ -29,9 +38,12 @@ func CheckSpec(spec projection.Spec) error {
 	return nil
 }
 
-// ProjectionOf returns the projection of a spec. If the spec has handlers, the caller must set Wants and Aggregates.
+// ProjectionOf returns the projection of a spec. If the spec has no Apply, the caller must set Wants and Aggregates.
 func ProjectionOf(spec projection.Spec) readmodel.Projection {
 	p := readmodel.Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
+	if spec.Apply != nil && spec.Filter != nil {
+		p.Filter = func(e *event.Envelope) bool { return handles(spec, e.Type) || spec.Filter(e) }
+	}
 	if spec.Outcomes {
 		p.Sources = []readmodel.Source{readmodel.Events, readmodel.Outcomes}
 		p.WantsOutcome = func(o *wire.Outcome) bool { return readmodel.IsEventless(o) && !o.TenantUnverified }
@@ -80,6 +92,11 @@ func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
 func (m specModel) Parallel() bool             { return m.spec.Parallel }
 func (m specModel) Durable() bool              { return m.spec.Durable }
 
+// ErasesBesideApply is for readmodel.ErasesBesideApply.
+func (m specModel) ErasesBesideApply() bool {
+	return m.spec.Apply != nil && handles(m.spec, personal.ForgottenType)
+}
+
 // Declares returns the empty string, so that the migrations are compared instead (see Declared).
 func (specModel) Declares() string { return "" }
 
@@ -93,16 +110,16 @@ func (m specModel) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 
 func (m specModel) Apply(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) error {
 	if m.spec.Apply != nil {
-		batch := projection.Batch{Events: b.Events, Gaps: b.Gaps}
-		for i := range b.Outcomes {
-			batch.Outcomes = append(batch.Outcomes, b.Outcomes[i].Public())
-		}
-
-		return m.spec.Apply(ctx, tx, &batch)
+		return applyWithRemovals(ctx, tx, m.spec, b)
 	}
 
+	return runHandlers(ctx, tx, m.spec, b.Events)
+}
+
+// runHandlers executes the statements of the handlers in spec.On.
+func runHandlers(ctx context.Context, tx pgx.Tx, spec projection.Spec, events []event.Recorded) error {
 	var statements pgx.Batch
-	m.spec.Queue(&statements, b.Events)
+	spec.Queue(&statements, events)
 	if statements.Len() == 0 {
 		return nil
 	}

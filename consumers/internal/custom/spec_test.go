@@ -6,9 +6,13 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -71,4 +75,36 @@ func TestApplyReceivesEventsOutcomesAndGaps(t *testing.T) {
 	if follows, err := got.Follows(&afterGap, 1); !follows || err != nil {
 		t.Errorf("Follows across a permitted gap: got %t, %v, want true", follows, err)
 	}
+}
+
+func TestAHandlerBesideApplyRunsBetweenTheEvents(t *testing.T) {
+	var calls []string
+	spec := projection.Spec{
+		Filter: func(e *event.Envelope) bool { return e.Stream != "filtered" },
+		Apply: func(_ context.Context, _ pgx.Tx, b *projection.Batch) error {
+			for _, e := range b.Events {
+				calls = append(calls, "apply "+string(e.Stream))
+			}
+
+			return nil
+		},
+		On: []projection.Handler{projection.On(func(_ *pgx.Batch, e *event.Recorded, _ *decider.Forgotten) {
+			calls = append(calls, "erase "+string(e.Stream))
+		})},
+	}
+	ordinary := func(stream event.StreamID) event.Recorded {
+		return event.Recorded{Envelope: event.Envelope{Stream: stream}}
+	}
+	erasure := func(stream event.StreamID) event.Recorded {
+		return event.Recorded{
+			Envelope: event.Envelope{Stream: stream, Type: personal.ForgottenType},
+			Body:     &decider.Forgotten{},
+		}
+	}
+	events := []event.Recorded{ordinary("a"), erasure("b"), erasure("filtered"), ordinary("c")}
+	resolved := ProjectionOf(spec)
+
+	assert.True(t, resolved.Filter(&events[2].Envelope), "the filter must not hide an erasure")
+	require.NoError(t, resolved.Model.Apply(t.Context(), nil, &readmodel.Batch{Events: events}))
+	assert.Equal(t, []string{"apply a", "apply b", "erase b", "erase filtered", "apply c"}, calls)
 }

@@ -26,6 +26,9 @@ import (
 // declarationKey is the key of readmodel.Fingerprint.Declaration in the comment on a schema.
 const declarationKey = "declared"
 
+// erasesWord stands for readmodel.Fingerprint.Erases in that comment.
+const erasesWord = "erases"
+
 // reader is a pool or a connection.
 type reader interface {
 	querier
@@ -177,6 +180,8 @@ func (s catalog) readChecksums(ctx context.Context, db pg.Querier, schema string
 			fingerprint.Migrations[number] = sum
 		} else if key == declarationKey {
 			fingerprint.Declaration = sum
+		} else if key == erasesWord {
+			fingerprint.Erases = true
 		}
 	}
 
@@ -192,6 +197,10 @@ func formatChecksums(fingerprint readmodel.Fingerprint) string {
 
 	if fingerprint.Declaration != "" {
 		words = append(words, declarationKey+"="+fingerprint.Declaration)
+	}
+
+	if fingerprint.Erases {
+		words = append(words, erasesWord)
 	}
 
 	return strings.Join(words, " ")

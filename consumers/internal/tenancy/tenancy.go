@@ -58,6 +58,8 @@ type queued struct{ model }
 func (m model) Parallel() bool { return readmodel.IsParallel(m.ReadModel) }
 func (m model) Durable() bool  { return readmodel.IsDurable(m.ReadModel) }
 
+func (m model) ErasesBesideApply() bool { return readmodel.ErasesBesideApply(m.ReadModel) }
+
 // Migrations returns the application's migrations, followed by a migration that restricts their tables and a migration
 // that checks the result.
 func (m model) Migrations() fs.FS {

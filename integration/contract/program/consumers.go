@@ -64,6 +64,7 @@ func visits(name string) cqrsflow.Part {
 	}
 	return projection.Part(projection.Spec{
 		Name: name, SchemaVersion: 1, Migrations: migrations, Aggregates: []string{"booking"}, Apply: apply,
+		On: []projection.Handler{projection.On(func(*pgx.Batch, *event.Recorded, *decider.Forgotten) {})},
 	})
 }
 

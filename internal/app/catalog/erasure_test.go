@@ -63,6 +63,28 @@ func reactTo[E proto.Message]() reactor.Handler {
 	return reactor.On(func(e *event.Recorded, _ E) (event.StreamID, *hotelv1.Note) { return e.Stream, nil })
 }
 
+func TestProjectionsWithApplyMustHandleErasures(t *testing.T) {
+	withApply := func(change func(*projection.Spec), handlers ...projection.Handler) error {
+		entry := projectionOf(handlers...)
+		entry.Projection.Apply = func(context.Context, pgx.Tx, *projection.Batch) error { return nil }
+		change(entry.Projection)
+		_, err := hotelWith(entry)
+		return err
+	}
+	ofGuests := func(spec *projection.Spec) { spec.Aggregates = []string{"guest"} }
+
+	require.ErrorContains(t, withApply(func(*projection.Spec) {}), "*decider.Forgotten")
+	require.ErrorContains(t, withApply(ofGuests), "personal fields of guest")
+	require.NoError(t, withApply(ofGuests, project[*decider.Forgotten]()))
+	require.NoError(t, withApply(func(spec *projection.Spec) { spec.Raw = true }), "raw events stay encrypted")
+
+	deletable := aggregates.MustTypeOf(hotel.Guests.With(decider.Deletable()))
+	entry := projectionOf(project[*decider.Forgotten]())
+	entry.Projection.Apply = func(context.Context, pgx.Tx, *projection.Batch) error { return nil }
+	_, err := catalog.New(catalog.Builtins{}, entry, catalog.Entry{Type: deletable})
+	require.ErrorContains(t, err, "*decider.Deleted")
+}
+
 func TestProjectionsMustHandleErasures(t *testing.T) {
 	tests := map[string]struct {
 		on []projection.Handler
