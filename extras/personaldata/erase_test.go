@@ -231,7 +231,8 @@ func TestEraseWithoutData(t *testing.T) {
 	app := sharedApp(t)
 	receipt := mustErase(t.Context(), t, app, "mistyped", personaldata.StatusNoData)
 	assert.Contains(t, receipt.String(), `No personal data of the subject "mistyped" was found`)
-	assert.Equal(t, []string{"commands", "outcomes"}, placesOf(receipt), "the places of rejected commands")
+	assert.Equal(t, []string{"commands", "outcomes", "rejections", "job-errors"}, placesOf(receipt),
+		"the places of rejected commands")
 
 	_, err := personaldata.Erase(t.Context(), app, "")
 	assert.ErrorIs(t, err, event.ErrInvalid)

@@ -220,7 +220,9 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 	unverified, err := a.unverifiedRemainders(ctx)
 	ofKeys := slices.Concat(retainedRemainders(a.streams), keyRemainders)
 	ofConsumers := a.consumerRemainders(logs)
-	return slices.Concat(a.lostStreamRemainders(), ofLostEvents, copies, ofKeys, ofConsumers, unverified), err
+	return slices.Concat(
+		a.lostStreamRemainders(), ofLostEvents, copies, textRemainders, ofKeys, ofConsumers, unverified,
+	), err
 }
 
 // remaindersWithoutData returns the places that can contain the data of a target that no stream has.
@@ -231,7 +233,7 @@ func (s service) remaindersWithoutData(ctx context.Context) ([]Remainder, error)
 	}
 
 	rejected, err := findRejectedRemainders(ctx, s.Services)
-	return slices.Concat(ofLostEvents, rejected, s.consumerRemainders(nil)), err
+	return slices.Concat(ofLostEvents, rejected, textRemainders, s.consumerRemainders(nil)), err
 }
 
 // unverifiedRemainders counts the dead letters of reactors whose causes may be forged. They delay no erasure.
