@@ -40,12 +40,15 @@ const (
 func (s service) operations() []operator.Operation {
 	const (
 		aboutSubject = "The ID of the data subject."
-		aboutWait    = "How long to wait for commands and read models, from 1s to 50s. The default is 30s."
+		aboutTypes   = "Only the streams of these aggregate types, separated by commas. Required if the subject is a " +
+			"number that is the ID of a stream in several types."
+		aboutWait = "How long to wait for commands and read models, from 1s to 50s. The default is 30s."
 	)
 	targetParams := map[string]string{
-		"subject": aboutSubject,
-		"stream":  "Instead of a subject: one stream with all its subjects, as AGGREGATE/ID.",
-		"wait":    aboutWait,
+		"subject":    aboutSubject,
+		"aggregates": aboutTypes,
+		"stream":     "Instead of a subject: one stream with all its subjects, as AGGREGATE/ID.",
+		"wait":       aboutWait,
 	}
 
 	erase := newOperation(s, s.recordAndErase, apidoc.Operation{
@@ -73,7 +76,7 @@ func (s service) operations() []operator.Operation {
 		ID:       "exportPersonalData",
 		Summary:  "Export the personal data of a subject",
 		About:    "This needs the permission `personal_data.export`.",
-		Query:    map[string]string{"subject": aboutSubject, "wait": aboutWait},
+		Query:    map[string]string{"subject": aboutSubject, "aggregates": aboutTypes, "wait": aboutWait},
 		Response: exampleData(),
 		Problems: []string{api.CodeBehind},
 	})
@@ -109,7 +112,7 @@ func newOperation[Result any](
 	description.Private = true
 	description.Status = http.StatusOK
 	handle := func(ctx context.Context, args map[string]string) (any, error) {
-		target, err := s.parseTarget(ctx, args["subject"], args["stream"])
+		target, err := s.parseTarget(ctx, args["subject"], args["aggregates"], args["stream"])
 		if err != nil {
 			return nil, err
 		}
@@ -120,6 +123,9 @@ func newOperation[Result any](
 		}
 
 		result, err := run(ctx, target, wait)
+		if ambiguous, ok := errors.AsType[*ambiguousError](err); ok {
+			return nil, api.Malformed("aggregates", "is required, because "+ambiguous.Error())
+		}
 		if description.Method == http.MethodPost && api.IsUnavailable(err) {
 			// The usual text promises that nothing was changed.
 			problem := api.NewProblem(api.CodeUnavailable,
@@ -133,15 +139,21 @@ func newOperation[Result any](
 	return operator.Operation{Operation: description, ChecksPermission: true, Handle: handle}
 }
 
-// parseTarget returns the target that the parameters "subject" and "stream" select.
-func (s service) parseTarget(ctx context.Context, subject, stream string) (target erasure.Target, err error) {
+// parseTarget returns the target that the parameters "subject", "aggregates" and "stream" select.
+func (s service) parseTarget(ctx context.Context, subject, types, stream string) (target erasure.Target, err error) {
 	param := "subject"
 	aggregate, id, isStream := strings.Cut(stream, "/")
 	switch {
+	case stream == "" && types == "":
+		target, err = s.subjectTarget(ctx, subject, nil)
 	case stream == "":
-		target, err = s.subjectTarget(ctx, subject)
-	case subject != "":
-		return target, api.Malformed("stream", "cannot be combined with subject")
+		if personal.CheckSubject(subject) == nil {
+			param = "aggregates"
+		}
+
+		target, err = s.subjectTarget(ctx, subject, strings.Split(types, ","))
+	case subject != "" || types != "":
+		return target, api.Malformed("stream", "cannot be combined with subject or aggregates")
 	case !isStream && s.Program.HasPersonalFields():
 		return target, api.Malformed("stream",
 			"must be AGGREGATE/ID, where AGGREGATE is one of "+strings.Join(s.personalTypeNames(), ", "))

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -17,9 +18,10 @@ import (
 
 // apiFlags are the flags of the subcommands that call the HTTP API of a running system.
 type apiFlags struct {
-	Tenant   string              `help:"The tenant. Without it, only streams that belong to no tenant are searched."`
-	Wait     time.Duration       `default:"30s" help:"How long to wait for commands and read models, from 1s to 50s."`
-	Settings subcommand.Settings `embed:""`
+	Aggregates []string            `placeholder:"TYPE" help:"Search only these aggregate types for the subject. Required for a number that is the ID of a stream in several types."`
+	Tenant     string              `help:"The tenant. Without it, only streams that belong to no tenant are searched."`
+	Wait       time.Duration       `default:"30s" help:"How long to wait for commands and read models, from 1s to 50s."`
+	Settings   subcommand.Settings `embed:""`
 }
 
 func newAPIFlags() apiFlags {
@@ -31,6 +33,10 @@ func (f *apiFlags) call(env *subcommand.Env, method, path string, query url.Valu
 	settings, err := f.Settings.Find(env, "personal-data", "server", "token")
 	if err != nil {
 		return err
+	}
+
+	if len(f.Aggregates) > 0 {
+		query.Set("aggregates", strings.Join(f.Aggregates, ","))
 	}
 
 	query.Set("wait", f.Wait.String())

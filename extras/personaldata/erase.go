@@ -24,6 +24,9 @@ import (
 // undone. Without a tenant, it erases in the streams that belong to no tenant. Data that is recorded later is not
 // affected.
 //
+// If aggregates are given, Erase changes only the streams of these aggregate types. They are required if the subject is
+// a number that is the ID of a stream in several types, because guest 17 and employee 17 may be different people.
+//
 // Erase first waits until the reactors have handled the events of the subject's streams. It then appends a
 // decider.Forgotten event to each stream, and waits until the keys are destroyed and the read models have applied the
 // events. It waits until shortly before the deadline of ctx, or for 30 s if there is none. An erasure that is
@@ -36,13 +39,13 @@ import (
 //
 // Errors wrap [query.ErrDenied], [event.ErrInvalid], [event.ErrNoTenant], [event.ErrConfig], [event.ErrUnavailable] or
 // the error of ctx. Erase is safe for concurrent use, also for the same subject.
-func Erase(ctx context.Context, app *cqrsflow.App, subject string) (Receipt, error) {
+func Erase(ctx context.Context, app *cqrsflow.App, subject string, aggregates ...string) (Receipt, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {
 		return Receipt{}, wire.OneCategory(err)
 	}
 
-	target, err := s.subjectTarget(ctx, subject)
+	target, err := s.subjectTarget(ctx, subject, aggregates)
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -109,7 +112,7 @@ func (s service) preview(ctx context.Context, target erasure.Target, wait time.D
 			return err
 		}
 
-		streams, err = s.store().Streams(ctx, target)
+		streams, err = s.streamsOf(ctx, target)
 		return err
 	})
 	if err != nil {
@@ -322,7 +325,7 @@ func (a *attempt) forgetListed(ctx, waitCtx context.Context) error {
 }
 
 func (a *attempt) listStreams(ctx context.Context) (err error) {
-	a.streams, err = a.store().Streams(ctx, a.target)
+	a.streams, err = a.streamsOf(ctx, a.target)
 	if err != nil || a.target.Subject != "" || len(a.streams) > 0 {
 		return err
 	}

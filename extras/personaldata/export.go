@@ -71,14 +71,14 @@ type ExportedEvent struct {
 //
 // The result includes all commands that were accepted before the call. If the read models do not catch up in time, the
 // error wraps [query.ErrBehind]. If a key is missing, it wraps [event.ErrUnavailable]. The principal in ctx needs the
-// permission "personal_data.export". The wait and the other errors are those of [Erase].
-func Export(ctx context.Context, app *cqrsflow.App, subject string) (SubjectData, error) {
+// permission "personal_data.export". The aggregates, the wait and the other errors are those of [Erase].
+func Export(ctx context.Context, app *cqrsflow.App, subject string, aggregates ...string) (SubjectData, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {
 		return SubjectData{}, wire.OneCategory(err)
 	}
 
-	target, err := s.subjectTarget(ctx, subject)
+	target, err := s.subjectTarget(ctx, subject, aggregates)
 	if err != nil {
 		return SubjectData{}, err
 	}
@@ -116,7 +116,7 @@ func (s service) collect(ctx context.Context, target erasure.Target, wait time.D
 		return SubjectData{}, err
 	}
 
-	streams, err := s.store().Streams(ctx, target)
+	streams, err := s.streamsOf(ctx, target)
 	if err != nil {
 		return SubjectData{}, err
 	}

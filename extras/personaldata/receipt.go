@@ -335,6 +335,19 @@ func (s service) consumerRemainders(logs []string) (remains []Remainder) {
 // otherScopes returns the streams that the erasure of a subject does not search, because the same ID can identify
 // another person there. The result does not depend on data, so a tenant learns nothing about these streams.
 func (s service) otherScopes(target erasure.Target) []Remainder {
+	remains := s.otherTenants(target)
+	if len(target.Types) > 0 {
+		remains = append(remains, Remainder{
+			Place:       "other-aggregates",
+			Description: "Only these aggregate types were searched: " + strings.Join(target.Types, ", ") + ".",
+		})
+	}
+
+	return remains
+}
+
+// otherTenants is the part of otherScopes that depends on the target's tenant.
+func (s service) otherTenants(target erasure.Target) []Remainder {
 	switch {
 	case target.Subject == "":
 		return nil

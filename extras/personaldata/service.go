@@ -61,8 +61,8 @@ func enter(ctx context.Context, a *cqrsflow.App) (service, context.Context, erro
 
 func (s service) store() erasure.Store { return erasure.Store{DB: s.Consumers.Store.Pool()} }
 
-// subjectTarget returns the target for a subject of the tenant in ctx.
-func (s service) subjectTarget(ctx context.Context, subject string) (erasure.Target, error) {
+// subjectTarget returns the target for a subject of the tenant in ctx. typeNames restrict it, unless they are empty.
+func (s service) subjectTarget(ctx context.Context, subject string, typeNames []string) (erasure.Target, error) {
 	if !s.Program.HasPersonalFields() {
 		return erasure.Target{}, errNoMarks
 	}
@@ -71,12 +71,22 @@ func (s service) subjectTarget(ctx context.Context, subject string) (erasure.Tar
 		return erasure.Target{}, err
 	}
 
-	if !s.hasPersonalTypes(false) {
-		tenant, err := aggregates.TenantOf(ctx, "the streams with personal data")
-		return erasure.Target{Tenant: tenant, Subject: subject}, err
+	var types []string
+	for _, name := range typeNames {
+		typ, err := s.personalType(name)
+		if err != nil {
+			return erasure.Target{}, err
+		}
+
+		types = append(types, typ.Name) // name may be a plural
 	}
 
-	return erasure.Target{Tenant: principal.Tenant(ctx), Subject: subject}, nil
+	if !s.hasPersonalTypes(false) {
+		tenant, err := aggregates.TenantOf(ctx, "the streams with personal data")
+		return erasure.Target{Tenant: tenant, Subject: subject, Types: types}, err
+	}
+
+	return erasure.Target{Tenant: principal.Tenant(ctx), Subject: subject, Types: types}, nil
 }
 
 // streamTarget returns the target for a stream of the tenant in ctx, or for a shared stream.
@@ -85,10 +95,9 @@ func (s service) streamTarget(ctx context.Context, aggregate string, id event.St
 		return erasure.Target{}, errNoMarks
 	}
 
-	typ, known := s.Program.Lookup(aggregate)
-	if !known || !typ.Personal {
-		return erasure.Target{}, fmt.Errorf("%w: %.100q is not an aggregate type with personal fields; there are %s",
-			event.ErrInvalid, aggregate, strings.Join(s.personalTypeNames(), ", "))
+	typ, err := s.personalType(aggregate)
+	if err != nil {
+		return erasure.Target{}, err
 	}
 
 	if err := event.CheckStreamID(string(id)); err != nil {
@@ -97,6 +106,17 @@ func (s service) streamTarget(ctx context.Context, aggregate string, id event.St
 
 	tenant, err := typ.Tenant(ctx)
 	return erasure.Target{Tenant: tenant, Aggregate: typ.Name, Stream: id}, err
+}
+
+// personalType returns the aggregate type with a name, which must have personal fields.
+func (s service) personalType(name string) (*aggregates.Type, error) {
+	typ, known := s.Program.Lookup(name)
+	if !known || !typ.Personal {
+		return nil, fmt.Errorf("%w: %.100q is not an aggregate type with personal fields; there are %s",
+			event.ErrInvalid, name, strings.Join(s.personalTypeNames(), ", "))
+	}
+
+	return typ, nil
 }
 
 // hasPersonalTypes reports whether the program has aggregate types with personal fields that belong to tenants, or that

@@ -23,6 +23,8 @@ type Target struct {
 	Subject   string
 	Aggregate string
 	Stream    event.StreamID
+	// Types restricts a Subject to the streams of some aggregate types. If it is empty, all types count.
+	Types []string
 }
 
 // Stream describes the personal data of a Target in one stream.
@@ -133,6 +135,9 @@ func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 			ORDER BY f.version DESC LIMIT 1) latest ON true
 		ORDER BY s.aggregate, s.stream`, args...)
 	streams, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Stream])
+	streams = slices.DeleteFunc(streams, func(stream Stream) bool {
+		return len(target.Types) > 0 && !slices.Contains(target.Types, stream.Aggregate)
+	})
 	return streams, readstore.StoreError(ctx, "find the streams with personal data", err)
 }
 
