@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
@@ -78,6 +79,13 @@ func (a *App) checkTopics(
 	ids, err := check.Run(ctx)
 	if err != nil {
 		return nil, err
+	}
+
+	if !env.Local { // An embedded Kafka belongs to the data directory of this process.
+		states := consumerstate.New(env.Client, env.Kafka, env.Settings.General.Prefix)
+		if err := deployment.ClaimPrefix(ctx, env.Settings, states); err != nil {
+			return nil, err
+		}
 	}
 
 	if err := check.Topics.CheckKeysTopic(ctx); err != nil {

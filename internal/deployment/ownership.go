@@ -13,8 +13,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -66,6 +68,45 @@ func CheckPrefix(ctx context.Context, settings *config.Settings, admin *kadm.Cli
 	}
 
 	return nil
+}
+
+// ClaimPrefix returns an error if the topics belong to a system that shares no signing key with this process, whether
+// or not that system is running. Otherwise it records the keys. A process without keys cannot be told apart.
+func ClaimPrefix(ctx context.Context, settings *config.Settings, topic *consumerstate.Topic) error {
+	return checkOwner(settings, func(fingerprints []string) (consumerstate.Owner, error) {
+		return topic.Claim(ctx, fingerprints)
+	})
+}
+
+// CheckOwner is like ClaimPrefix, but records nothing.
+func CheckOwner(ctx context.Context, settings *config.Settings, topic *consumerstate.Topic) error {
+	return checkOwner(settings, func([]string) (consumerstate.Owner, error) {
+		state, err := topic.Read(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		return state.Owner, nil
+	})
+}
+
+func checkOwner(settings *config.Settings, ownerFor func(fingerprints []string) (consumerstate.Owner, error)) error {
+	keys, err := settings.Principals.Keyring()
+	if keys == nil {
+		return err
+	}
+
+	fingerprints := keys.Fingerprints()
+	owner, err := ownerFor(fingerprints)
+	if err != nil || owner.Admits(fingerprints) {
+		return err
+	}
+
+	return fmt.Errorf("%w: the prefix %s belongs to a system with other keys in %s: give each system its own prefix "+
+		"with %s. If this process is part of that system, give it that system's keys; if you have replaced all of "+
+		"them, give the new key the ID %s",
+		event.ErrConfig, settings.General.Prefix, settings.Name("principal.keys"), settings.Name("prefix"),
+		signature.SuccessorID(owner[0]))
 }
 
 // ReadModels is the database with the read models.

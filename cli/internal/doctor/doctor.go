@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -201,6 +202,11 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 	}
 
 	if err := deployment.CheckPrefix(ctx, c.settings, admin, c.log); err != nil {
+		return err
+	}
+
+	states := consumerstate.New(c.client, nil, c.settings.General.Prefix)
+	if err := deployment.CheckOwner(ctx, c.settings, states); err != nil {
 		return err
 	}
 

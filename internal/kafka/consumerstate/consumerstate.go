@@ -57,6 +57,7 @@ type State struct {
 	Pauses map[string]Pause
 	// Database is the zero value if no process has recorded a database.
 	Database Database
+	Owner    Owner
 	problems map[string]problem
 	stores   map[string]storesReport // by the name of the process
 	// next is the offset up to which the topic has been read.
@@ -86,6 +87,9 @@ func (s *State) apply(record *kgo.Record) error {
 	}
 	if name, isReport := strings.CutPrefix(string(record.Key), storesPrefix); isReport {
 		set(s.stores, name, record.Value)
+	}
+	if strings.HasPrefix(string(record.Key), claimPrefix) {
+		s.Owner = s.Owner.after(record.Value)
 	}
 	if string(record.Key) == databaseKey {
 		s.Database = Database{}
@@ -150,6 +154,7 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 		maps.Copy(state.problems, last.problems)
 		maps.Copy(state.stores, last.stores)
 		state.Database = last.Database
+		state.Owner = last.Owner
 		span.From = last.next
 	}
 

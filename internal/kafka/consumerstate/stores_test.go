@@ -7,6 +7,15 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
+func TestTheFirstClaimWins(t *testing.T) {
+	var owner Owner
+	for _, claim := range []string{`["a"]`, `["other"]`, `["b", "a"]`, `not JSON`, `["other", "more"]`} {
+		owner = owner.after([]byte(claim))
+	}
+
+	assert.Equal(t, Owner{"a", "b"}, owner)
+}
+
 func TestFollowers(t *testing.T) {
 	cold := []ColdStore{{Aggregate: "order", Lag: 7}}
 	now := time.Now()

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -72,6 +73,25 @@ func ParseKeyring(text string) (*Keyring, error) {
 func (k *Keyring) DeriveKey(purpose string) []byte {
 	_, current := k.keys.Current()
 	return secret.DeriveKey(current, purpose)
+}
+
+// successorPrefix begins the ID of a key that replaces the key whose fingerprint follows.
+const successorPrefix = "after-"
+
+// SuccessorID returns the ID with which a key declares that it replaces the key with a fingerprint.
+func SuccessorID(fingerprint string) string { return successorPrefix + fingerprint }
+
+// Fingerprints identifies the keys without revealing them. It includes the keys that they replace (see SuccessorID).
+func (k *Keyring) Fingerprints() (fingerprints []string) {
+	for _, id := range k.keys.IDs() {
+		key, _ := k.keys.Get(id)
+		fingerprints = append(fingerprints, fmt.Sprintf("%.5x", secret.DeriveKey(key, "fingerprint")))
+		if replaced, isSuccessor := strings.CutPrefix(id, successorPrefix); isSuccessor {
+			fingerprints = append(fingerprints, replaced)
+		}
+	}
+
+	return fingerprints
 }
 
 // Sign returns the value of the header cqrs-auth for the command m, sent by p. The signature expires at the given time,

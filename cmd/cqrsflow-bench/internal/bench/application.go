@@ -44,7 +44,7 @@ func (c Shop) applicationConfig(db *Database, env *environment) cqrsflow.Config 
 	cfg.ProcessRoles = []string{"command", "project", "react", "api"}
 	cfg.StartWait = time.Minute
 	cfg.PolicyMode = "enforce"
-	cfg.PrincipalKeys = secret.GenerateText("bench")
+	cfg.PrincipalKeys = principalKeys
 	cfg.Authenticate = func(*http.Request) (principal.Principal, error) {
 		return principal.Principal{Kind: principal.User, ID: "bench", Roles: []string{"clerk"}}, nil
 	}
@@ -100,3 +100,6 @@ func applyTopology(ctx context.Context, env *environment, cfg cqrsflow.Config, p
 	_, err = deployment.ApplyTopology(ctx, settings, prog.Topology(env.client, settings), prog.Logs)
 	return err
 }
+
+// principalKeys are shared by all applications of a run, because those with one prefix must be one system.
+var principalKeys = secret.GenerateText("bench")

@@ -16,7 +16,6 @@ import (
 	shoporder "github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
@@ -50,7 +49,7 @@ routes:
 func newGateway(cfg cqrsflow.Config, parts []cqrsflow.Part) (*cqrsflow.App, error) {
 	cfg.ProcessRoles = []string{gatewayRole, apiRole}
 	cfg.PolicyMode = "enforce"
-	cfg.PrincipalKeys = secret.GenerateText("bench")
+	cfg.PrincipalKeys = principalKeys
 	return cqrsflow.New(cfg, append(parts,
 		cqrsflow.Policies(shoporder.Policies),
 		gateway.Config{Routes: filepath.Join(cfg.DataDir, routesFile)}.Part(),
