@@ -371,6 +371,20 @@ func TestAReactorRepeatsRejectionsWithoutJobsOnlyIfTheyAreConfirmed(t *testing.T
 	assert.Regexp(t, repeats(reactor, 2), s.planReplay(t, reactor, longAgo).Text)
 }
 
+// With a new command in front, the former one would get a new ID, and take effect again.
+func TestARedoRefusesCommandsThatMayBeRenumbered(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("ada", "credit+bonus")
+	s.feed("ada")
+	s.awaitEffects(t, reactor, "ada", 2)
+	s.awaitIdle(t, reactor)
+	plan := func() string { return s.jobs().Plan(t, "redo", reactor.name, "--stream", "booking/ada").Text }
+	assert.NotContains(t, plan(), "The plan has no jobs", "each command has had its effect")
+
+	s.functions.behave("ada", "fee+credit+bonus")
+	assert.Contains(t, plan(), "may have renumbered them")
+}
+
 func TestAReplayLeavesDeadLetters(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave(projection.name, succeed)

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -44,7 +45,10 @@ type reactorRedo struct {
 }
 
 func newReactorRedo(ctx context.Context, consumer *Transactional) (reactorRedo, error) {
-	redo, err := consumer.reactor.NewRedo(ctx)
+	findEffective := func(ctx context.Context, firstIDs []string) (map[string][]event.Address, error) {
+		return readstore.EffectiveCommands(ctx, consumer.admin.Store.Pool(), firstIDs)
+	}
+	redo, err := consumer.reactor.NewRedo(ctx, findEffective)
 	return reactorRedo{Transactional: consumer, redo: redo}, err
 }
 

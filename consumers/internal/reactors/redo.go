@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 )
 
 // Reads returns the logs that the reactor reads, by name.
@@ -36,21 +39,28 @@ type Redo struct {
 	// dropped contains the names of the dropped commands, and hasDrops their events.
 	dropped  map[string]bool
 	hasDrops map[event.Position]bool
+	// findEffective is the argument of NewRedo.
+	findEffective EffectFinder
 }
 
+// EffectFinder returns the IDs of the commands that have appended events, with the streams to which they were sent. It
+// looks for some IDs, and for the IDs that causation.IndexedID derives from them.
+type EffectFinder func(ctx context.Context, firstIDs []string) (map[string][]event.Address, error)
+
 // NewRedo reads which events are finished. The reactor may be running.
-func (r *Reactor) NewRedo(ctx context.Context) (*Redo, error) {
+func (r *Reactor) NewRedo(ctx context.Context, findEffective EffectFinder) (*Redo, error) {
 	pending, err := r.unfinished(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	redo := &Redo{
-		reactor:  r,
-		next:     map[event.Position]int64{},
-		refusals: map[event.Position]string{},
-		dropped:  map[string]bool{},
-		hasDrops: map[event.Position]bool{},
+		reactor:       r,
+		next:          map[event.Position]int64{},
+		refusals:      map[event.Position]string{},
+		dropped:       map[string]bool{},
+		hasDrops:      map[event.Position]bool{},
+		findEffective: findEffective,
 	}
 	for _, at := range pending.Offsets {
 		redo.next[consumerinfo.PartitionOf(at)] = at.Offset
@@ -86,13 +96,59 @@ func (d *Redo) Check(ctx context.Context, events []*event.Envelope) (map[*event.
 	}
 
 	refusals := map[*event.Envelope]string{}
+	caused := map[*event.Envelope][]*outgoing{}
 	for i, e := range decrypted {
-		if _, err := d.derive(e); err != nil {
+		if caused[events[i]], err = d.derive(e); err != nil {
 			refusals[events[i]] = err.Error()
 		}
 	}
 
-	return refusals, nil
+	return refusals, d.refuseRenumbered(ctx, caused, refusals)
+}
+
+// refuseRenumbered adds the events with a command that has had no effect under its ID, while another command of its
+// type and stream has had one. Their IDs differ only in a number. If a release has added, removed or reordered
+// handlers, the two can be the same command, which would take effect again.
+func (d *Redo) refuseRenumbered(
+	ctx context.Context, caused map[*event.Envelope][]*outgoing, refusals map[*event.Envelope]string,
+) error {
+	firstIDs := map[string]bool{}
+	for _, commands := range caused {
+		for _, command := range commands {
+			firstID, _ := causation.SplitID(command.ID)
+			firstIDs[firstID] = true
+		}
+	}
+
+	effective, err := d.findEffective(ctx, slices.Collect(maps.Keys(firstIDs)))
+	if err != nil {
+		return err
+	}
+
+	// Both contain the names of commands. A group has the name of its first command.
+	hasEffect := map[string]bool{}
+	groupHasEffect := map[string]bool{}
+	for id, streams := range effective {
+		firstID, _ := causation.SplitID(id)
+		for _, stream := range streams {
+			hasEffect[CommandName(id, stream)] = true
+			groupHasEffect[CommandName(firstID, stream)] = true
+		}
+	}
+
+	for e, commands := range caused {
+		for _, command := range commands {
+			firstID, _ := causation.SplitID(command.ID)
+			to := command.Address()
+			if groupHasEffect[CommandName(firstID, to)] && !hasEffect[CommandName(command.ID, to)] {
+				refusals[e] = fmt.Sprintf("only some of its commands %s to %s have taken effect, and a change of the "+
+					"handlers may have renumbered them; check that stream, and publish what is missing",
+					command.Type, to)
+			}
+		}
+	}
+
+	return nil
 }
 
 // Send sends the commands of events that have passed Check, in order. It fails while the reactor is paused.

@@ -1,6 +1,7 @@
 package reactors_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -51,7 +52,8 @@ func TestARedoRepeatsOnlyFinishedEvents(t *testing.T) {
 	deadLetterCommand(t, log, commands(t, log)[2], false)
 	changeStream(t, r, jobs.Drop, "dropped")
 	changeStream(t, r, jobs.Drop, "o-4")
-	redo, err := r.NewRedo(t.Context())
+	noEffects := func(context.Context, []string) (map[string][]event.Address, error) { return nil, nil }
+	redo, err := r.NewRedo(t.Context(), noEffects)
 	require.NoError(t, err)
 
 	for i, reason := range []string{"^$", "unfinished", "dropped", "unfinished", "dropped", "unfinished", "not read"} {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"embed"
+	"iter"
 	"os"
 	"strings"
 	"time"
@@ -129,15 +130,24 @@ func webhooks(name string) cqrsflow.Part {
 }
 
 func welcome(name string) cqrsflow.Part {
-	react := func(e *event.Recorded, _ *hotelv1.Booked) (event.StreamID, *hotelv1.Note) {
+	react := func(e *event.Recorded, _ *hotelv1.Booked) iter.Seq2[event.StreamID, *hotelv1.Note] {
 		guest, note, err := noteFor(name, string(e.Stream))
 		if err != nil {
 			panic(err) // a reactor's function has no other way to fail
 		}
 
-		return guest, note
+		// A text such as "a+b" stands for several notes.
+		return func(yield func(event.StreamID, *hotelv1.Note) bool) {
+			for text := range strings.SplitSeq(note.Text, "+") {
+				if !yield(guest, &hotelv1.Note{Text: text}) {
+					return
+				}
+			}
+		}
 	}
-	return reactor.Part(reactor.Spec{Name: name, BeginAt: consumers.Start, On: []reactor.Handler{reactor.On(react)}})
+	return reactor.Part(reactor.Spec{
+		Name: name, BeginAt: consumers.Start, On: []reactor.Handler{reactor.OnEach(react)},
+	})
 }
 
 func published(name string) cqrsflow.Part {
