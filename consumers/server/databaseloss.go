@@ -84,6 +84,10 @@ func (g *Groups) recordDatabase(ctx context.Context) error {
 	pauses := state.Pauses
 	known := state.Database
 	if known.ID != "" && (identity.ID != known.ID || identity.RenewedAt.Before(known.SettledAt)) {
+		if err := g.markUnplaced(ctx); err != nil {
+			return err
+		}
+
 		const loss = "PostgreSQL was lost, or restored to an earlier time"
 		pauses = consumerstate.AfterLoss(pauses, g.cfg.NamesWithEffects, loss)
 		for _, onLoss := range g.cfg.OnDatabaseLoss {

@@ -8,9 +8,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // requirePausedByLoss requires that each consumer with effects is paused until an operator has read about a loss.
@@ -78,6 +81,34 @@ func TestALossOfPostgreSQLPauses(t *testing.T) {
 	s.start()
 	s.requirePausedByLoss("PostgreSQL was lost")
 	assert.Contains(t, s.must(t, "consumer", "list", subscriber.name), "consumer seek", "the jobs of the redo are lost")
+}
+
+func TestASubscriberThatHasLostAllItsProgressWaitsForASeek(t *testing.T) {
+	s := newSystem(t)
+	s.feed("before")
+	s.awaitDone(t, "before")
+	s.process.Terminate(t)
+
+	// Kafka does the same after a week.
+	group := consumerinfo.GroupID(s.Prefix, subscriber.name, consumerinfo.EffectVersion)
+	poll.Until(t, "the offsets are deleted", func() bool {
+		deleted, err := kadm.NewClient(s.kafka).DeleteGroup(t.Context(), group)
+		return err == nil && deleted.Err == nil
+	})
+	s.Postgres = harness.Database(t, s.serverURL, s.Prefix+"empty")
+	s.start()
+	s.requirePausedByLoss("PostgreSQL was lost")
+	assert.Contains(t, s.must(t, "consumer", "list", subscriber.name), "consumer seek")
+
+	s.must(t, "consumer", "resume", subscriber.name, "--yes")
+	s.awaitStatus(t, subscriber.name, "it waits for a seek", func(got status) bool {
+		return strings.Contains(got.Problem, "Kafka has no offsets")
+	})
+
+	s.seek(t, subscriber, "end")
+	s.feed("later")
+	s.awaitEffects(t, subscriber, "later", 1)
+	assert.Equal(t, 1, s.functions.count(call{subscriber.name, "before"}))
 }
 
 func TestTheCallsThatASeekWouldRepeatCanBeDropped(t *testing.T) {

@@ -2,9 +2,11 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -54,7 +56,7 @@ func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm
 // committed returns the offset that a group has committed for a partition. Its field At is -1 if there is none.
 func (k kafka) committed(ctx context.Context, group string, partition readmodel.Partition) (kadm.Offset, error) {
 	offsets, err := k.adm.FetchOffsets(ctx, group)
-	if err != nil {
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return kadm.Offset{}, unavailable("get the offsets of the consumer group "+group, err)
 	}
 

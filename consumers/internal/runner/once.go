@@ -157,11 +157,7 @@ func (r *Runner) findResumePoint(
 		point.next = log.start
 		err = r.markDoubt(ctx, p, &point, state.Checkpoint, "the log was copied by a mirror")
 	case !found && committed.At < 0:
-		// This checkpoint is stored at once, so that no event is missed if the process ends before the first event.
-		point.next = log.start
-		if r.cfg.FromEnd && !slices.Contains(r.cfg.NewLogs, p.Aggregate) {
-			point.next = log.end
-		}
+		err = r.withoutProgress(ctx, p, &point, log)
 	case hasLostKeptEvents:
 		point.firstValid = state.FirstDeadLetter
 		point.next = max(stored.Next, state.FirstDeadLetter)
@@ -175,6 +171,27 @@ func (r *Runner) findResumePoint(
 	}
 
 	return point, err
+}
+
+// withoutProgress completes the point of a partition that has neither a checkpoint nor a committed offset.
+func (r *Runner) withoutProgress(ctx context.Context, p readmodel.Partition, point *resumePoint, log logRange) error {
+	isUnplaced, err := r.cfg.IsUnplaced(ctx)
+	if err != nil {
+		return err
+	}
+
+	point.next = log.start
+	if isUnplaced {
+		point.firstValid = log.end
+		return r.markDoubt(ctx, p, point, log.end, "PostgreSQL was lost, and Kafka has no offsets of its group")
+	}
+
+	// This checkpoint is stored at once, so that no event is missed if the process ends before the first event.
+	if r.cfg.FromEnd && !slices.Contains(r.cfg.NewLogs, p.Aggregate) {
+		point.next = log.end
+	}
+
+	return nil
 }
 
 // afterRecovery completes a point whose stored checkpoint refers to the log as it was before a loss. hasState is false

@@ -58,6 +58,8 @@ type State struct {
 	// Database is the zero value if no process has recorded a database.
 	Database Database
 	Owner    Owner
+	// Unplaced contains the subscribers that had no offsets in Kafka when PostgreSQL was lost, with that time.
+	Unplaced map[string]time.Time
 	problems map[string]problem
 	stores   map[string]storesReport // by the name of the process
 	// next is the offset up to which the topic has been read.
@@ -87,6 +89,9 @@ func (s *State) apply(record *kgo.Record) error {
 	}
 	if name, isReport := strings.CutPrefix(string(record.Key), storesPrefix); isReport {
 		set(s.stores, name, record.Value)
+	}
+	if name, isUnplaced := strings.CutPrefix(string(record.Key), unplacedPrefix); isUnplaced {
+		set(s.Unplaced, name, record.Value)
 	}
 	if strings.HasPrefix(string(record.Key), claimPrefix) {
 		s.Owner = s.Owner.after(record.Value)
@@ -144,6 +149,7 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 
 	state := &State{
 		Pauses:   map[string]Pause{},
+		Unplaced: map[string]time.Time{},
 		problems: map[string]problem{},
 		stores:   map[string]storesReport{},
 		next:     end,
@@ -151,6 +157,7 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 	span := partitionlog.Span{Topic: t.name, To: end}
 	if last != nil && last.next < end { // Otherwise the topic has been recreated.
 		maps.Copy(state.Pauses, last.Pauses)
+		maps.Copy(state.Unplaced, last.Unplaced)
 		maps.Copy(state.problems, last.problems)
 		maps.Copy(state.stores, last.stores)
 		state.Database = last.Database

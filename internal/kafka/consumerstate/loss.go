@@ -66,6 +66,14 @@ func (t *Topic) changedPauses(before, after map[string]Pause) []*kgo.Record {
 	return records
 }
 
+const unplacedPrefix = "unplaced/"
+
+// MarkUnplaced adds a subscriber to State.Unplaced.
+func (t *Topic) MarkUnplaced(ctx context.Context, subscriber string) error {
+	value, _ := json.Marshal(time.Now().UTC()) // cannot fail for the current time
+	return t.write(ctx, unplacedPrefix+subscriber, value)
+}
+
 const databaseKey = "database"
 
 // Database is the copy of postgres.Identity.
