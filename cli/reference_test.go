@@ -74,7 +74,7 @@ var initCommand = program.Command{
 	Name:  "init",
 	Group: "Run",
 	Help: "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +
-		"values for the Helm chart.",
+		"the Helm chart with its values.",
 	Grammar: &struct {
 		Name   string `arg:"" help:"Module path, such as helpdesk or example.com/helpdesk, whose last element names the directory. Alternatively a directory, such as ../helpdesk or a dot."`
 		Module string `placeholder:"PATH" help:"Module path, if it differs from the name."`

@@ -91,15 +91,11 @@ type server struct {
 // serve starts all roles, and directs the following requests and subcommands to them. The directory data is below dir.
 func (s *system) serve(t *testing.T, program, data string) server {
 	t.Helper()
-	return s.serveRoles(t, program, data, "command,project,react,api,identity")
-}
-
-func (s *system) serveRoles(t *testing.T, program, data, roles string) server {
-	t.Helper()
 	api := harness.FreeAddr(t)
 	ops := harness.FreeAddr(t)
 	process := harness.StartProgram(t, program, filepath.Base(program), s.Settings,
-		"serve", "--roles", roles, "--http", api, "--ops", ops, "--data", filepath.Join(s.dir, data))
+		"serve", "--roles", "command,project,react,api,identity",
+		"--http", api, "--ops", ops, "--data", filepath.Join(s.dir, data))
 
 	// harness.AwaitReady would also wait for paused consumers.
 	poll.Eventually(t, harness.Timeout, process.Name+" is ready", func() error {

@@ -63,16 +63,16 @@ func TestTheDataOfTheReleaseOpens(t *testing.T) {
 		release.Terminate(t)
 		d.loseEverything(t, servers)
 
+		// And these are the steps of the current guides, and of the changelog.
 		d.program = built.current
 		d.must(t, "backup", backup, "--key-file", keyFile, "--verify")
 		d.must(t, "restore", backup, "--key-file", keyFile)
-		withoutAccounts := d.serveRoles(t, built.current, "restored", "command,project,react,api")
-		run(t, ".", nil, "psql", "--single-transaction", "--set", "ON_ERROR_STOP=1", "--file", dump,
-			"--command", "DELETE FROM "+d.Prefix+"_accounts.sessions", d.Postgres)
-		d.must(t, "projection", "rebuild", "erasures")
-		d.must(t, "consumer", "resume", "--all", "--yes")
-		withoutAccounts.Terminate(t)
+		schema := d.Prefix + "_accounts"
+		run(t, ".", nil, "psql", "--single-transaction", "--set", "ON_ERROR_STOP=1",
+			"--command", "DROP SCHEMA IF EXISTS "+schema+" CASCADE", "--file", dump,
+			"--command", "DELETE FROM "+schema+".sessions", d.Postgres)
 		d.serve(t, built.current, "restored")
+		d.must(t, "consumer", "resume", "--all", "--yes")
 
 		// Events get new positions, and a backup has the states of jobs without their failed attempts.
 		d.awaitSame(t, former, "position", "offset", "attempts", "error", "revision", "since", "oldest")

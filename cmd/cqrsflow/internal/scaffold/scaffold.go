@@ -47,7 +47,7 @@ func Command() program.Command {
 }
 
 const initHelp = "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +
-	"values for the Helm chart."
+	"the Helm chart with its values."
 
 type initCmd struct {
 	Name   string `arg:"" help:"Module path, such as helpdesk or example.com/helpdesk, whose last element names the directory. Alternatively a directory, such as ../helpdesk or a dot."`
