@@ -68,7 +68,8 @@ func writeData(t *testing.T, s *system) *data {
 func (d *data) writeAccounts(t *testing.T) {
 	newUser := func(name string) *harness.User {
 		user := &harness.User{
-			Email: name + "@example.org", Password: "seven lamps over the quay", Name: name, API: d.API, Outbox: d.outbox,
+			Email: name + "@example.org", Password: "seven lamps over the quay", Name: name,
+			API: d.API, Outbox: d.outbox,
 		}
 		user.Register(t)
 		user.Login(t)

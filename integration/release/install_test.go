@@ -75,8 +75,8 @@ func newUser(t *testing.T, proxies ...string) *user {
 	cache, err := os.UserCacheDir()
 	require.NoError(t, err)
 
-	// The test's versions of cqrsflow must not reach the real module cache. The path is the same in each run, because Go
-	// then reuses the compiled dependencies.
+	// The test's versions of cqrsflow must not reach the real module cache. The path is the same in each run, because
+	// Go then reuses the compiled dependencies.
 	modules := filepath.Join(cache, "cqrsflow", "installed-modules")
 	require.NoError(t, os.RemoveAll(modules))
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(modules)) })

@@ -55,8 +55,8 @@ var extractRelease = sync.OnceValues(func() (string, error) {
 
 	archive, err := exec.Command("git", "-C", string(checkout), "archive", "--format=zip", commit).Output()
 	if err != nil {
-		return "", fmt.Errorf("read the release %s from the history; in a shallow clone, run `git fetch --unshallow`: %w",
-			commit, err)
+		return "", fmt.Errorf("read the release %s from the history; in a shallow clone, run "+
+			"`git fetch --unshallow`: %w", commit, err)
 	}
 
 	files, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))

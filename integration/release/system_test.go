@@ -171,7 +171,8 @@ func (s *system) calls() ([]string, error) {
 // notes returns the notes of a guest.
 func (s *system) notes(t *testing.T, guest string) ([]string, error) {
 	var response struct{ State struct{ Notes []string } }
-	err := s.Get(t.Context(), "/v1/guests/"+guest+"/state", func(b []byte) error { return json.Unmarshal(b, &response) })
+	unmarshal := func(body []byte) error { return json.Unmarshal(body, &response) }
+	err := s.Get(t.Context(), "/v1/guests/"+guest+"/state", unmarshal)
 	return response.State.Notes, err
 }
 

@@ -58,8 +58,9 @@ func TestTheDataOfTheReleaseOpens(t *testing.T) {
 		backup := filepath.Join(d.dir, "backup")
 		keyFile := filepath.Join(d.dir, "backup.keys")
 		dump := filepath.Join(d.dir, "accounts.sql")
+		schema := d.Prefix + "_accounts"
 		d.must(t, "backup", backup, "--key-file", keyFile)
-		run(t, ".", nil, "pg_dump", "--clean", "--if-exists", "--schema", d.Prefix+"_accounts", "--file", dump, d.Postgres)
+		run(t, ".", nil, "pg_dump", "--clean", "--if-exists", "--schema", schema, "--file", dump, d.Postgres)
 		release.Terminate(t)
 		d.loseEverything(t, servers)
 
@@ -67,7 +68,6 @@ func TestTheDataOfTheReleaseOpens(t *testing.T) {
 		d.program = built.current
 		d.must(t, "backup", backup, "--key-file", keyFile, "--verify")
 		d.must(t, "restore", backup, "--key-file", keyFile)
-		schema := d.Prefix + "_accounts"
 		run(t, ".", nil, "psql", "--single-transaction", "--set", "ON_ERROR_STOP=1",
 			"--command", "DROP SCHEMA IF EXISTS "+schema+" CASCADE", "--file", dump,
 			"--command", "DELETE FROM "+schema+".sessions", d.Postgres)
