@@ -43,7 +43,8 @@ func TestInstall(t *testing.T) {
 	})
 
 	t.Run("from a module archive", func(t *testing.T) {
-		const version = "v0.0.1"
+		// Go's build cache assumes that the files of a version never change.
+		version := "v0.0.1-g" + strings.TrimSpace(run(t, repository, nil, "git", "rev-parse", "--short", "HEAD"))
 		proxy := t.TempDir()
 		run(t, repository, nil, "tools/release/proxy.sh", version, proxy)
 
