@@ -32,29 +32,20 @@ func ClearErased(ctx context.Context, store *postgres.Store) error {
 }
 
 func clearMessages(ctx context.Context, store *postgres.Store, condition string, args ...any) error {
-	catalog, err := store.Versions(Model{})
-	if err != nil {
-		return err
-	}
-
-	versions, err := catalog.Versions(ctx)
+	versions, err := servedVersions(ctx, store)
 	if err != nil {
 		return err
 	}
 
 	for _, version := range versions {
-		if version.Switched.IsZero() { // It has no readers, and may have no tables yet.
-			continue
-		}
-
 		// The rows are locked in order, so that two processes cannot deadlock.
-		table := pgx.Identifier{store.Version(Model{}.Name(), version.Number), "eventless"}.Sanitize()
+		table := pgx.Identifier{store.Version(Model{}.Name(), version), "eventless"}.Sanitize()
 		_, err := store.Pool().Exec(ctx, `UPDATE `+table+` SET message = NULL, fields = NULL
 			WHERE (aggregate, partition, outcome_offset) IN (
 				SELECT aggregate, partition, outcome_offset FROM `+table+` o
 				WHERE (message IS NOT NULL OR fields IS NOT NULL) AND `+condition+` ORDER BY 1, 2, 3 FOR UPDATE)`, args...)
 		if err != nil {
-			return fmt.Errorf("clear the messages in version %d of the history: %w", version.Number, err)
+			return fmt.Errorf("clear the messages in version %d of the history: %w", version, err)
 		}
 	}
 

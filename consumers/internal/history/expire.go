@@ -20,28 +20,40 @@ func DeleteExpired(ctx context.Context, store *postgres.Store, retention time.Du
 		return nil
 	}
 
-	catalog, err := store.Versions(Model{})
-	if err != nil {
-		return err
-	}
-
-	versions, err := catalog.Versions(ctx)
+	versions, err := servedVersions(ctx, store)
 	if err != nil {
 		return err
 	}
 
 	for _, version := range versions {
-		// A version that has never been active may have no indexes yet.
-		if version.Switched.IsZero() {
-			continue
-		}
-
-		if err := deleteExpiredOf(ctx, store, version.Number, retention); err != nil {
-			return fmt.Errorf("delete the expired outcomes of version %d of the history: %w", version.Number, err)
+		if err := deleteExpiredOf(ctx, store, version, retention); err != nil {
+			return fmt.Errorf("delete the expired outcomes of version %d of the history: %w", version, err)
 		}
 	}
 
 	return nil
+}
+
+// servedVersions returns the numbers of the history's versions that have ever been active. The others have no readers,
+// and may lack their tables or indexes.
+func servedVersions(ctx context.Context, store *postgres.Store) (numbers []int, err error) {
+	catalog, err := store.Versions(Model{})
+	if err != nil {
+		return nil, err
+	}
+
+	versions, err := catalog.Versions(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, version := range versions {
+		if !version.Switched.IsZero() {
+			numbers = append(numbers, version.Number)
+		}
+	}
+
+	return numbers, nil
 }
 
 func deleteExpiredOf(ctx context.Context, store *postgres.Store, version int, retention time.Duration) error {

@@ -3,11 +3,9 @@ package accountdb
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
@@ -87,7 +85,8 @@ func exportTable[T any](ctx context.Context, tx pgx.Tx, table, columns, conditio
 			return classifyError(err)
 		}
 
-		if batch = append(batch, row); len(batch) == batchRows {
+		batch = append(batch, row)
+		if len(batch) == batchRows {
 			if err := visit(batch); err != nil {
 				return err
 			}
@@ -139,7 +138,4 @@ func (s *Store) CountLost(ctx context.Context, users []SavedUser) (lost int, err
 }
 
 // lacksTable reports whether a statement has failed because one of its tables does not exist.
-func lacksTable(err error) bool {
-	pgErr, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && pgErr.Code == undefinedTable
-}
+func lacksTable(err error) bool { return pg.SQLState(err) == undefinedTable }

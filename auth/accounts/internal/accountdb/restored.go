@@ -44,8 +44,10 @@ func (s *Store) RepairIfRestored(ctx context.Context) (isRestored bool, err erro
 		return false, classifyError(err)
 	}
 
+	isRestored = isRestored || hasErasedUsers
+
 	var statements pgx.Batch
-	if isRestored = isRestored || hasErasedUsers; isRestored {
+	if isRestored {
 		statements.Queue(s.pool.SQL("DELETE FROM {accounts}.sessions"))
 	}
 
