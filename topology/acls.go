@@ -19,8 +19,6 @@ import (
 type Usage struct {
 	// Decides is true if the process decides commands.
 	Decides bool
-	// Follows is true if the process reports the progress of followed local stores.
-	Follows bool
 	// Reacts is true if the process runs reactors.
 	Reacts bool
 	// Projects is true if the process runs projections.
@@ -123,7 +121,7 @@ func (t *Topology) usedTopics(usage Usage) (allTopics, writtenTopics []string) {
 	}
 
 	allTopics = append(allTopics, ConsumersTopic(t.cfg.Prefix))
-	if usage.Reacts || usage.Projects || usage.Operates || usage.Follows {
+	if usage.Decides || usage.Reacts || usage.Projects || usage.Operates {
 		writtenTopics = append(writtenTopics, ConsumersTopic(t.cfg.Prefix))
 	}
 

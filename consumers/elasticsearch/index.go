@@ -26,7 +26,7 @@ type Index struct {
 	Name string
 	// Version is a number from 1 to 999,999. Raise it to rebuild the index after a change of the Definition or the
 	// Documents. The application does not start if the Definition, the joins or the indexed event types have changed
-	// without it. A change inside a function is not noticed.
+	// without it, or if the functions return other documents for a sample of the recorded events.
 	Version int
 	// Definition is a JSON object with "mappings" and, optionally, "settings", as in Elasticsearch's request to create
 	// an index. The field "cqrsflow" is reserved, and the mappings cannot set "_source" or "_routing".

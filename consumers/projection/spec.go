@@ -17,7 +17,9 @@ import (
 // Migrations, and either On or Apply are required.
 //
 // Each version of the read model has its own schema, which is the search path of all statements, so name tables without
-// a schema. The functions must be safe for concurrent use, because two versions can be filled at the same time.
+// a schema. The functions must be safe for concurrent use, because two versions can be filled at the same time. They
+// must have no effect outside the transaction: to notice a forgotten SchemaVersion, cqrsflow also passes them a sample
+// of earlier events, with invented personal fields, on temporary tables.
 //
 // If the projection receives events of tenants (cqrsflow.Tenants), each table needs the column "tenant text NOT NULL",
 // which must be part of its unique keys. Statements, views and queries need not mention the column: they see only the

@@ -81,11 +81,20 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 		return err
 	}
 
+	if err := a.checkVersionsInMigrate(ctx, env, features); err != nil {
+		return err
+	}
+
 	groups, err := retry(ctx, env, func() (*consumerserver.Groups, error) {
 		return consumerserver.Open(ctx, env, a.consumersConfig(verified, features))
 	})
 	if err != nil {
 		return err
+	}
+
+	// The next release may continue the versions that are about to be built, even if this one is never deployed.
+	if recorder := a.newRecorder(env, groups.Store); recorder != nil {
+		recorder.Update(ctx)
 	}
 
 	if err := groups.Build(ctx); err != nil {

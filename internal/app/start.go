@@ -55,6 +55,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	}
 
 	// 3. The log: its topics and its schemas must fit the program. Then the tables and topics of the features.
+	// Finally, the program must compute the same from the events as the release that has stored the data.
 	verified, err := a.verifyLog(ctx, env, measured)
 	if err != nil {
 		return nil, err
@@ -62,6 +63,10 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 
 	connectNotes, err := features.connect(ctx, env)
 	if err != nil {
+		return nil, err
+	}
+
+	if err := a.checkVersionsAtStart(ctx, env, features); err != nil {
 		return nil, err
 	}
 
@@ -100,6 +105,9 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 
 	warnIfSubscribersCannotSign(prog, env)
 	groups.Start()
+	if recorder := a.newRecorder(env, groups.Store); recorder != nil {
+		group.Go(lifecycle.Checkpoint, "digests", recorder.Run)
+	}
 
 	// 6. The publisher, which sends commands, and the read side, which runs queries.
 	// If no role publishes for its callers, the application's first command starts the publisher.

@@ -50,7 +50,8 @@ type Embedding struct {
 	Reset bool
 	// ResetAggregates names the logs whose data is deleted first.
 	ResetAggregates []string
-	// IsDisposable is true if the data need not survive a crash of the machine.
+	// IsDisposable is true if the data belongs to a test, so that it need not survive a crash of the machine, and no
+	// other executable gets it.
 	IsDisposable bool
 	// TrustsLoopback is true if unsigned records get all rights, unless other machines can reach the embedded Kafka or
 	// principal.trusted_topics is set. Only `cqrsflow dev` sets it.

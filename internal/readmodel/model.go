@@ -144,6 +144,15 @@ type SearchIndex interface {
 	OwnSchemaVersion() int
 }
 
+// CustomIndex is a SearchIndex whose documents the application's code computes.
+type CustomIndex interface {
+	SearchIndex
+	// DocumentsOf returns the documents for the first events of a stream, as JSON objects. viewOf returns the view of a
+	// stream after its first events, which is nil if the stream is hidden. A document that needs an unknown view is
+	// left out.
+	DocumentsOf(events []event.Recorded, viewOf func(event.Address) (view any, isKnown bool)) ([][]byte, error)
+}
+
 // IndexVersionUnit is what each step of a custom index's Version adds to its OwnSchemaVersion. It is larger than any
 // sum of the schema versions of lists, so a higher Version raises the schema version even if a join is removed.
 const IndexVersionUnit = 1_000_000_000

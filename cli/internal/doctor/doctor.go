@@ -162,7 +162,6 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 	user := kafkaPrincipal(&c.settings.Kafka)
 	missing, err := topics.MissingACLs(ctx, user, topology.Usage{
 		Decides:   deployment.HasRole(c.settings, config.RoleCommand),
-		Follows:   deployment.HasRole(c.settings, config.RoleCommand) && c.settings.Processor.Follow,
 		Reacts:    deployment.HasRole(c.settings, config.RoleReact),
 		Projects:  deployment.HasRole(c.settings, config.RoleProject),
 		Publishes: deployment.PublishesCommands(c.settings),

@@ -39,22 +39,25 @@ func usersOf(relation aggregates.Relation, rows []*row) (joined []string, err er
 	return joined, nil
 }
 
-// users returns the row's users in a relation. It leaves out invalid IDs, because no caller can have such an ID, and
-// because an index could not hold all of them.
-func (r *row) users(relation aggregates.Relation) (users []string, err error) {
-	if aggregates.IsDeleted(r.State) { // the application's function may not expect an empty state
-		return nil, nil
-	}
-
-	err = usercode.Catch(func() error {
-		users = relation.Users(r.id, r.State)
-		return nil
-	})
+// users is Users for a row. A panic of the application's function rejects the row's last event.
+func (r *row) users(relation aggregates.Relation) ([]string, error) {
+	users, err := usercode.CatchResult(func() ([]string, error) { return Users(relation, r.id, r.State), nil })
 	if err != nil {
 		return nil, readmodel.Reject(r.last, fmt.Errorf("the relation %q: %w", relation.Name, err))
 	}
 
-	users = slices.DeleteFunc(users, func(id string) bool { return event.CheckStreamID(id) != nil })
+	return users, nil
+}
+
+// Users returns the users that a row has in a relation. It leaves out invalid IDs, because no caller can have such an
+// ID, and because an index could not hold all of them.
+func Users(relation aggregates.Relation, id event.StreamID, state any) []string {
+	if aggregates.IsDeleted(state) { // the application's function may not expect an empty state
+		return nil
+	}
+
+	users := relation.Users(id, state)
+	users = slices.DeleteFunc(users, func(user string) bool { return event.CheckStreamID(user) != nil })
 	slices.Sort(users) // a rebuild must result in the same row, even if the users come from a map
-	return slices.Compact(users), nil
+	return slices.Compact(users)
 }

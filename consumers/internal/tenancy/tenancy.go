@@ -30,9 +30,9 @@ const tenantsName = "999999999999999_tenants.sql"
 //go:embed check.sql
 var check []byte
 
-// checkName has the highest number that a migration can have, so that the check sees the objects of all other
-// migrations.
-const checkName = "9223372036854775807_check_tenants.sql"
+// CheckName is the file name under which check.sql runs. It has the highest number that a migration can have, so that
+// the check sees the objects of all other migrations.
+const CheckName = "9223372036854775807_check_tenants.sql"
 
 // Enter sets the tenant until the end of the SQL transaction.
 const Enter = `SELECT set_config('cqrsflow.tenant', $1, true)`
@@ -65,7 +65,7 @@ func (m model) ErasesBesideApply() bool { return readmodel.ErasesBesideApply(m.R
 func (m model) Migrations() fs.FS {
 	own := m.ReadModel.Migrations()
 	names, _ := fs.Glob(own, "*.sql") // readmodel.CheckModel has found them
-	all := fstest.MapFS{tenantsName: {Data: migration}, checkName: {Data: check}}
+	all := fstest.MapFS{tenantsName: {Data: migration}, CheckName: {Data: check}}
 	for _, name := range names {
 		text, err := fs.ReadFile(own, name)
 		if err != nil {

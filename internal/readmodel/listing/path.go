@@ -91,3 +91,13 @@ func (p path) messageIn(outer proto.Message) proto.Message {
 
 	return message.Interface()
 }
+
+// Text returns the value of a single text field in a view.
+func (f Field) Text(view proto.Message) string {
+	parent := f.path[:len(f.path)-1].messageIn(view)
+	if parent == nil {
+		return ""
+	}
+
+	return parent.ProtoReflect().Get(f.path.last()).String()
+}

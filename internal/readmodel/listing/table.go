@@ -20,6 +20,11 @@ func (l *List) SchemaVersion() int {
 	return (layoutVersion+int(l.Type.Version))*(maxVersion+1) + l.Version
 }
 
+// HasStatesOf reports whether the rows of a schema version have the list's layout and decider.Version.
+func (l *List) HasStatesOf(schemaVersion int) bool {
+	return schemaVersion/(maxVersion+1) == l.SchemaVersion()/(maxVersion+1)
+}
+
 // FieldIndex returns the definition of a field's index. It depends on the field's name, kind and enum values.
 func (l *List) FieldIndex(f Field) string {
 	if f.Repeated { // jsonb_path_ops stores hashes, so values of any length fit

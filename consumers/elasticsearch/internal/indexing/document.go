@@ -72,6 +72,16 @@ func (x Index) appendCustom(buf []byte, source *row) ([]byte, error) {
 
 // appendValue appends the document for a result of the application's function to buf.
 func appendValue(buf []byte, metadata elastic.Metadata, value any) ([]byte, error) {
+	fields, err := encodeValue(value)
+	if err != nil {
+		return nil, err
+	}
+
+	return elastic.AppendCustom(buf, metadata, fields)
+}
+
+// encodeValue returns a result of the application's function as JSON.
+func encodeValue(value any) ([]byte, error) {
 	if message, ok := value.(proto.Message); ok && message.ProtoReflect().IsValid() {
 		encoded, err := codec.JSON(message)
 		if err != nil {
@@ -81,12 +91,7 @@ func appendValue(buf []byte, metadata elastic.Metadata, value any) ([]byte, erro
 		value = json.RawMessage(encoded)
 	}
 
-	fields, err := json.Marshal(value)
-	if err != nil {
-		return nil, err
-	}
-
-	return elastic.AppendCustom(buf, metadata, fields)
+	return json.Marshal(value)
 }
 
 // addressesOf returns the addresses of the rows that belong to documents.

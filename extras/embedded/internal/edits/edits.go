@@ -126,7 +126,7 @@ func adapt(ctx context.Context, prog *program.Program, host *process.Host) ([]st
 		return nil, err
 	}
 
-	checksum, err := executableChecksum()
+	checksum, err := process.Executable()
 	if err != nil {
 		return nil, err
 	}

@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
-	"os"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -23,28 +20,6 @@ import (
 const refoldNote = "States and read models were rebuilt from the events, because the program or its data changed.\n" +
 	"  If you have changed a state or an event handler, raise decider.Version before you deploy.\n" +
 	"  If you have changed a view, a relation or Search, raise cqrsflow.ListVersion.\n\n"
-
-// executableChecksum returns a checksum of the running program. No schema shows that a handler has changed, but the
-// executable does. Go's builds are reproducible, so the checksum stays the same without an edit.
-func executableChecksum() (string, error) {
-	path, err := os.Executable()
-	if err != nil {
-		return "", fmt.Errorf("find the executable, to detect edits: %w", err)
-	}
-
-	file, err := os.Open(path)
-	if err != nil {
-		return "", fmt.Errorf("open the executable, to detect edits: %w", err)
-	}
-	defer file.Close()
-
-	hash := crc32.NewIEEE()
-	if _, err := io.Copy(hash, file); err != nil {
-		return "", fmt.Errorf("read the executable, to detect edits: %w", err)
-	}
-
-	return fmt.Sprintf("%08x\n", hash.Sum32()), nil
-}
 
 // refold discards the local stores, the snapshots and the read models, so that the roles build them from the events.
 func (d *editor) refold(ctx context.Context) error {
@@ -123,6 +98,10 @@ func (d *editor) discardReadModels(ctx context.Context) error {
 		if err := d.deleteGroupsBefore(ctx, consumer.Model.Name(), version); err != nil {
 			return err
 		}
+	}
+
+	if err := consumerserver.ForgetDigests(ctx, store); err != nil {
+		return err
 	}
 
 	// A projection that the program no longer has must not come back with the rows of deleted events.
