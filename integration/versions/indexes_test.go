@@ -29,11 +29,11 @@ func TestChangedIndexesAreRefused(t *testing.T) {
 		ofState := func(source *elasticsearch.Source, view *hotelv1.Booking) any {
 			return describe(view.GuestId, referred.Get(source).GetPriceCents())
 		}
-		r.more = []cqrsflow.Part{elasticsearch.Config{URL: []string{server.URL}}.Part(
-			elasticsearch.Index{Name: "of_events", Version: version, Definition: definition,
-				Documents: elasticsearch.FromEvents(elasticsearch.On(ofEvent))},
-			elasticsearch.Index{Name: "of_states", Version: version, Definition: definition,
-				Documents: elasticsearch.From(r.aggregate(), ofState, referred)})}
+		ofEvents := elasticsearch.Index{Name: "of_events", Version: version, Definition: definition}
+		ofEvents.Documents = elasticsearch.FromEvents(elasticsearch.On(ofEvent))
+		ofStates := elasticsearch.Index{Name: "of_states", Version: version, Definition: definition}
+		ofStates.Documents = elasticsearch.From(r.aggregate(), ofState, referred)
+		r.more = []cqrsflow.Part{elasticsearch.Config{URL: []string{server.URL}}.Part(ofEvents, ofStates)}
 		return r
 	}
 	original := func(guest string, cents int64) elasticsearch.Object {
@@ -56,5 +56,5 @@ func TestChangedIndexesAreRefused(t *testing.T) {
 	requireRefusal(t, s.migrate(withIndexes(1, withoutGuest)), "the field guest"+remedy)
 	require.NoError(t, s.migrate(withIndexes(1, original)))
 	assert.NotContains(t, s.log(), "left out")
-	s.mustStart(withIndexes(2, doubled), "api")
+	require.NoError(t, s.migrate(withIndexes(2, doubled)))
 }

@@ -97,15 +97,18 @@ func (c Checker) newRun(budget time.Duration) *run {
 	return &run{Checker: c, budget: budget, deadline: time.Now().Add(budget), changes: map[number]string{}}
 }
 
-// overtime is how long a check may exceed its budget, to confirm the differences that it has found.
-const overtime = 20 * time.Second
+// limit returns the time by which the differences must have been confirmed. That can take as long as finding them.
+func (r *run) limit() time.Time {
+	const forRepetitions = 15 * time.Second
+	return r.deadline.Add(r.budget + forRepetitions)
+}
 
 // runAll runs the parts of a check concurrently, so that each of them has the whole budget.
 func (r *run) runAll(ctx context.Context, parts ...func(context.Context) error) error {
 	var running sync.WaitGroup
 	for _, part := range parts {
 		running.Go(func() {
-			_, err := usercode.Call(ctx, r.budget+overtime, func(ctx context.Context) (struct{}, error) {
+			_, err := usercode.Call(ctx, time.Until(r.limit()), func(ctx context.Context) (struct{}, error) {
 				return struct{}{}, part(ctx)
 			})
 			// A new database has no tables, and so no data to compare.

@@ -123,9 +123,7 @@ func (c *comparison) compare(ctx context.Context, deadline time.Time, streams []
 	}
 
 	differences := map[storedField]difference{}
-	limited, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	err := c.readClear(limited, streams, func(e *event.Envelope, isErased bool) {
+	err := c.readClear(ctx, deadline, streams, func(e *event.Envelope, isErased bool) {
 		stream := open[e.Address()]
 		if stream == nil || e.Version != stream.Version+1 {
 			return
@@ -190,7 +188,7 @@ func (c *comparison) compareFolded(stream *folding, differences map[storedField]
 func (c *comparison) confirm(ctx context.Context, field storedField, found difference) error {
 	var events []*event.Envelope
 	hasErased := false
-	err := c.readClear(ctx, []*stored{found.stored}, func(e *event.Envelope, isErased bool) {
+	err := c.readClear(ctx, c.limit(), []*stored{found.stored}, func(e *event.Envelope, isErased bool) {
 		if int(e.Version) == len(events)+1 {
 			events = append(events, e)
 			hasErased = hasErased || isErased
@@ -229,9 +227,10 @@ func (c *comparison) confirm(ctx context.Context, field storedField, found diffe
 	return nil
 }
 
-// readClear visits copies of the streams' events, with their personal fields decrypted.
+// readClear visits copies of the streams' events, with their personal fields decrypted. It also visits those that it
+// has read when the deadline ends the reading.
 func (c *comparison) readClear(
-	ctx context.Context, streams []*stored, visit func(e *event.Envelope, isErased bool),
+	ctx context.Context, deadline time.Time, streams []*stored, visit func(e *event.Envelope, isErased bool),
 ) error {
 	versions := map[event.Address]event.Version{}
 	for _, stream := range streams {
@@ -254,7 +253,9 @@ func (c *comparison) readClear(
 		return nil
 	}
 
-	err := c.events(ctx, streams, func(e *event.Envelope) error {
+	limited, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	err := c.events(limited, streams, func(e *event.Envelope) error {
 		if e.Version > versions[e.Address()] {
 			return nil
 		}
@@ -269,11 +270,11 @@ func (c *comparison) readClear(
 
 		return flush()
 	})
-	if err != nil {
+	if err != nil && !isTimeout(err) {
 		return err
 	}
 
-	return flush()
+	return errors.Join(err, flush())
 }
 
 // report logs the result. total is the number of streams that were tried, and err the reason why there were no more.

@@ -187,6 +187,8 @@ func (s *Server) handle(r *http.Request, path string, body []byte) (int, any) {
 		}
 	case rest == "_search" && s.search != nil:
 		return http.StatusOK, json.RawMessage(s.search(string(body)))
+	case rest == "_count" && r.URL.Query().Get("q") == "cqrsflow.rejected:true":
+		return http.StatusOK, object{"count": idx.countRejected()}
 	case rest == "_settings":
 		return http.StatusOK, object{name: object{"settings": object{"index": object{"uuid": idx.uuid}}}}
 	default:
@@ -194,6 +196,17 @@ func (s *Server) handle(r *http.Request, path string, body []byte) (int, any) {
 	}
 
 	return http.StatusOK, object{}
+}
+
+// countRejected returns the number of tombstones that stand for rejected documents.
+func (x *index) countRejected() (count int) {
+	for _, document := range x.documents {
+		if strings.Contains(document, `"rejected":true`) {
+			count++
+		}
+	}
+
+	return count
 }
 
 // get returns the versions of documents.
