@@ -95,6 +95,22 @@ func TestAVersionThatMigrateHasBuiltIsCompared(t *testing.T) {
 	requireRefusal(t, s.migrate(changed), "ListVersion, which is 2", "SchemaVersion, which is 2")
 }
 
+func TestARetiredVersionCountsOnlyIfTheReleaseWouldContinueIt(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{})
+	second := s.mustStart(release{listVersion: 2})
+	s.await(`SELECT state = 'retired' FROM cqrsflow_meta.versions WHERE consumer = 'bookings' AND version = 1`)
+	second.stop()
+	s.forgetDigests()
+	requireRefusal(t, s.migrate(release{view: hidePrice}), raiseListVersion)
+
+	// This is the state after a rebuild has repaired rows that somebody had edited.
+	s.exec(`UPDATE cqrsflow_bookings_v1.states SET owner = 'nobody';
+		UPDATE cqrsflow_meta.versions SET schema_version = schema_version + 1
+		WHERE consumer = 'bookings' AND version = 1`)
+	require.NoError(t, s.migrate(release{listVersion: 2}))
+}
+
 func TestEveryRowIsCompared(t *testing.T) {
 	const streams = 260 // more than the sample and the first pages
 	s := newSystem(t)

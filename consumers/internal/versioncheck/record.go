@@ -43,7 +43,9 @@ type Recorder struct {
 	// progress is the sum of the history's checkpoints before the last scan, and scanTime the duration of that scan.
 	progress int64
 	scanTime time.Duration
-	// isOutdated is true if the sample has changed since the last recording.
+	// versions names the versions of read models that are in use. A new one needs digests, too.
+	versions string
+	// isOutdated is true if the sample or the versions have changed since the last recording.
 	isOutdated bool
 	// errorPause grows while the updates fail.
 	errorPause time.Duration
@@ -84,11 +86,13 @@ func (r *Recorder) update(ctx context.Context, timeout time.Duration) error {
 	defer cancel()
 
 	var progress int64
-	var latest string
+	var latest, versions string
 	err := r.DB.QueryRow(ctx, `SELECT
 		(SELECT coalesce(sum(next_offset), 0) FROM {meta}.checkpoints WHERE consumer = $1 AND source = 'events'),
-		coalesce((SELECT executable FROM {meta}.digests ORDER BY recorded_at DESC LIMIT 1), '')`,
-		readstore.HistoryModel.Name).Scan(&progress, &latest)
+		coalesce((SELECT executable FROM {meta}.digests ORDER BY recorded_at DESC LIMIT 1), ''),
+		(SELECT coalesce(string_agg(consumer || version, ' ' ORDER BY consumer, version), '') FROM {meta}.versions
+			WHERE state IN ('active', 'building'))`,
+		readstore.HistoryModel.Name).Scan(&progress, &latest, &versions)
 	if err != nil {
 		return err
 	}
@@ -96,6 +100,11 @@ func (r *Recorder) update(ctx context.Context, timeout time.Duration) error {
 	if r.sample == nil || time.Since(r.sampledAt) > renewalInterval {
 		r.sample, r.sampledAt = newSample(r.Types, maxSampleVersion), time.Now()
 		r.progress, r.isOutdated = 0, true
+	}
+
+	if versions != r.versions {
+		r.versions = versions
+		r.isOutdated = true
 	}
 
 	r.scanTime = 0

@@ -11,7 +11,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -19,23 +18,6 @@ import (
 
 // pageRows is the number of rows that are in memory at a time.
 const pageRows = 100
-
-// modelVersion is a version of a read model in the database.
-type modelVersion struct {
-	Model                 string
-	Number, SchemaVersion int
-	// ID is never reused, unlike the number, which begins at 1 again after `consumer forget`.
-	ID string
-}
-
-// readVersions also returns the versions that are being built or are retired, because a release continues such a
-// version if it has the same schema version.
-func readVersions(ctx context.Context, db pg.DB) ([]modelVersion, error) {
-	rows, _ := db.Query(ctx, `SELECT consumer, version, schema_version, id || '/' || version
-		FROM {meta}.versions JOIN {meta}.consumers USING (consumer) WHERE state <> 'verifying'
-		ORDER BY state = 'active' DESC, version DESC`)
-	return pgx.CollectRows(rows, pgx.RowToStructByPos[modelVersion])
-}
 
 // listTable is a version of a list whose states have the program's decider.Version.
 type listTable struct {
@@ -61,16 +43,21 @@ func (r *run) compareRows(ctx context.Context, found *sample) error {
 
 	var tables []*listTable
 	for _, list := range r.Lists {
-		for _, version := range versions {
-			if version.Model == list.Name() && list.HasStatesOf(version.SchemaVersion) {
-				tables = append(tables, &listTable{
-					comparison: r.newComparison(r.historyEvents),
-					list:       list,
-					version:    version,
-					hasViews:   version.SchemaVersion == list.SchemaVersion(),
-					first:      map[event.Address]bool{},
-				})
-			}
+		own := versions.continuedBy(list.Name(), list.SchemaVersion())
+		// A higher ListVersion replaces the rows, but their states show what the snapshots and local stores contain.
+		active, exists := versions.active(list.Name())
+		if exists && active.SchemaVersion != list.SchemaVersion() && list.HasStatesOf(active.SchemaVersion) {
+			own = append(own, active)
+		}
+
+		for _, version := range own {
+			tables = append(tables, &listTable{
+				comparison: r.newComparison(r.historyEvents),
+				list:       list,
+				version:    version,
+				hasViews:   version.SchemaVersion == list.SchemaVersion(),
+				first:      map[event.Address]bool{},
+			})
 		}
 	}
 

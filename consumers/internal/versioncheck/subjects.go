@@ -47,10 +47,8 @@ func (p Program) subjects(ctx context.Context, db pg.DB) ([]subject, error) {
 	}
 
 	keysOf := func(name string, schemaVersion int) (keys []string) {
-		for _, version := range versions {
-			if version.Model == name && version.SchemaVersion == schemaVersion {
-				keys = append(keys, name+"/"+version.ID)
-			}
+		for _, version := range versions.continuedBy(name, schemaVersion) {
+			keys = append(keys, name+"/"+version.ID)
 		}
 
 		return keys
