@@ -21,6 +21,7 @@ func metrics(t *testing.T) map[string]bool {
 	out := map[string]bool{}
 	for _, file := range []string{
 		"producer/server/metrics.go",
+		"producer/server/disk.go",
 		"producer/server/stores.go",
 		"consumers/server/collector.go",
 		"consumers/server/metrics.go",

@@ -51,7 +51,7 @@ func Start(ctx context.Context, env *process.Env, role Config) error {
 		return err
 	}
 
-	if err := env.Register(measured.collectors()...); err != nil {
+	if err := env.Register(append(measured.collectors(), diskCollector{space: proc.DiskSpace})...); err != nil {
 		return err
 	}
 

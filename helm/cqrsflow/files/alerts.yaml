@@ -140,6 +140,14 @@ CqrsflowStoreCold:
   severity: warning
   summary: '{{ "the local stores of {{ $labels.pod }} have been behind for 30 minutes, so a takeover would be slow" }}'
   runbook: store-cold
+# The deduplication window grows for a day after the load has risen, which can fill a volume within hours. The forecast
+# counts only for a volume that is half full, because the restore of a new pod looks like fast growth.
+CqrsflowDiskFills:
+  expr: min by (namespace, pod) (cqrsflow_store_disk_free_bytes / cqrsflow_store_disk_size_bytes < 0.2 or (cqrsflow_store_disk_free_bytes / cqrsflow_store_disk_size_bytes < 0.5 and predict_linear(cqrsflow_store_disk_free_bytes[1h], 6 * 3600) < 0))
+  for: 10m
+  severity: critical
+  summary: '{{ "the volume of {{ $labels.pod }} will soon be full: {{ $value | humanizePercentage }} of it is free" }}'
+  runbook: disk-full
 CqrsflowGatewayErrors:
   expr: sum by (namespace, route) (rate(cqrsflow_gateway_request_seconds_count{status=~"5.."}[5m])) / sum by (namespace, route) (rate(cqrsflow_gateway_request_seconds_count[5m])) > 0.05
   for: 10m

@@ -126,6 +126,25 @@ tests:
           - {labels: '{alertname="CqrsflowNotReady",pod="c-0"}', value: 1}
           - {labels: '{alertname="CqrsflowStoreCold",pod="c-1"}', value: 1}
           - {labels: '{alertname="CqrsflowStoreCold",pod="c-2"}', value: 1}
+  - name: of three volumes, one is nearly full, one would be full after four hours, and one grows slowly
+    interval: 1m
+    input_series:
+      - {series: 'cqrsflow_store_disk_size_bytes{namespace="n",pod="c-0"}', values: '10000x240'}
+      - {series: 'cqrsflow_store_disk_free_bytes{namespace="n",pod="c-0"}', values: '1900x240'}
+      - {series: 'cqrsflow_store_disk_size_bytes{namespace="n",pod="c-1"}', values: '10000x240'}
+      - {series: 'cqrsflow_store_disk_free_bytes{namespace="n",pod="c-1"}', values: '9600-40x240'}
+      - {series: 'cqrsflow_store_disk_size_bytes{namespace="n",pod="c-2"}', values: '10000x240'}
+      - {series: 'cqrsflow_store_disk_free_bytes{namespace="n",pod="c-2"}', values: '4500-4x240'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pod) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})'
+        eval_time: 100m
+        exp_samples:
+          - {labels: '{alertname="CqrsflowDiskFills",pod="c-0"}', value: 1}
+      - expr: 'count by (alertname, pod) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})'
+        eval_time: 130m
+        exp_samples:
+          - {labels: '{alertname="CqrsflowDiskFills",pod="c-0"}', value: 1}
+          - {labels: '{alertname="CqrsflowDiskFills",pod="c-1"}', value: 1}
   - name: all restores are fast
     interval: 30s
     input_series:

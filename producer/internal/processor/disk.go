@@ -18,6 +18,12 @@ const (
 	maxDiskPause = 5 * time.Minute
 )
 
+// DiskSpace returns the available and the total bytes of the disk that has the local stores.
+func (p *Processor) DiskSpace() (free, size uint64, err error) {
+	usage, err := p.stores.FS.GetDiskUsage(p.cfg.Dir)
+	return usage.AvailBytes, usage.TotalBytes, err
+}
+
 // onDiskFull suspends the workers. It can be called from any goroutine, and does not block.
 func (p *Processor) onDiskFull(cause error) {
 	reason := fmt.Errorf("the disk of the local stores is full: %w", cause)

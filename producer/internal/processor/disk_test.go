@@ -75,6 +75,15 @@ func TestFullDiskMovesThePartitions(t *testing.T) {
 	require.EqualValues(t, 2, l.do(publisher, command("s1", "deposit"), amount(1)).Version)
 }
 
+func TestDiskSpace(t *testing.T) {
+	l := newTestEnv(t, 1)
+	p, _ := l.startProcessor()
+	free, size, err := p.DiskSpace()
+	require.NoError(t, err)
+	require.Positive(t, free)
+	require.Less(t, free, size)
+}
+
 func TestIsolatedProcessorLeavesAndReturns(t *testing.T) {
 	l := newTestEnv(t, 2)
 	var isolated lifecycle.Switch
