@@ -178,11 +178,8 @@ type ProcessorConfig struct {
 	Workers int `key:"processor.workers"`
 	// BatchRecords is the maximum number of commands in one Kafka transaction. The default is 5,000.
 	BatchRecords int `key:"processor.batch_records"`
-	// DedupCount is the number of accepted commands in the deduplication window of each partition. A repetition of a
-	// command in the window is not executed again. The default is 4,000,000.
-	DedupCount int `key:"processor.dedup_count"`
-	// DedupAge is the age at which a command may leave the deduplication window, even if the window has fewer than
-	// DedupCount commands. The command can stay twice as long, or longer in an idle partition. The default is 24 h.
+	// DedupAge is the length of the deduplication window: an accepted command that is repeated within this time is not
+	// executed again, whatever the load. The default is 24 h.
 	DedupAge time.Duration `key:"processor.dedup_age"`
 	// SnapshotEvents is the number of events in a partition, over all its streams, after which the changed states are
 	// written to the snapshots topic. That also happens after ten minutes. It does not affect the snapshots in the

@@ -281,18 +281,11 @@ func (c *restoreCmd) Run(env *subcommand.Env) error {
 
 // printPartitions names the logs whose number of partitions differs from that in the backup.
 func printPartitions(w io.Writer, restored *backup.Restored) {
-	hasShrunk := false
 	for _, log := range slices.Sorted(maps.Keys(restored.Partitions)) {
 		current := restored.Partitions[log]
 		if former, existed := restored.FormerPartitions[log]; existed && former != current {
 			fmt.Fprintf(w, "The log %s had %s, and now has %d.\n", log, countOf(int(former), "partition"), current)
-			hasShrunk = hasShrunk || current < former
 		}
-	}
-
-	if hasShrunk {
-		fmt.Fprintln(w, "Each partition remembers processor.dedup_count commands. To recognize repeated commands for "+
-			"as long as before, raise that setting in proportion before you start the roles.")
 	}
 }
 

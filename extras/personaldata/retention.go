@@ -62,7 +62,7 @@ func findRemainders(
 		Place: placeDigests,
 		Description: "The deduplication window has a digest of each recent command, in local stores and snapshots. A " +
 			"digest reveals no data, but repeating a command's ID confirms a correct guess of the whole command. " +
-			"processor.dedup_age and processor.dedup_count limit the window.",
+			"processor.dedup_age is the length of the window.",
 	})
 
 	versions, err := findVersionRemainders(ctx, services, logs)

@@ -85,7 +85,7 @@ func removeReleases() { _ = os.RemoveAll(builds.dir) }
 func allowShortWindow(sources overlay) error {
 	const file = "producer/internal/processor/config.go"
 	lowerLimit := edit{file, "case c.WindowAge < time.Minute:", "case c.WindowAge < time.Second:"}
-	signatures := edit{file, "minAge = max(minAge, c.Services.MaxValid())", "minAge = min(minAge, c.WindowAge)"}
+	signatures := edit{file, "signatureAge, c.Services.MaxValid())", "min(signatureAge, c.WindowAge))"}
 	return errors.Join(sources.apply(lowerLimit), sources.apply(signatures))
 }
 

@@ -99,7 +99,6 @@ func processorConfig(ctx context.Context, env *process.Env, role Config) (proces
 		Follow:           settings.Follow,
 		Workers:          settings.Workers,
 		BatchRecords:     settings.BatchRecords,
-		WindowCount:      settings.DedupCount,
 		WindowAge:        settings.DedupAge,
 		EventBytes:       int(settings.EventBytes),
 		RoundEvents:      settings.SnapshotEvents,

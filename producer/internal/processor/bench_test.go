@@ -29,7 +29,7 @@ func BenchmarkTransaction(b *testing.B) {
 		b.Fatal(err)
 	}
 
-	pool := store.NewPool(64<<20, store.Window{Count: 1 << 20, Age: 24 * time.Hour}, quiet)
+	pool := store.NewPool(64<<20, 24*time.Hour, quiet)
 	defer pool.Close()
 	s, err := pool.Open(b.TempDir())
 	if err != nil {

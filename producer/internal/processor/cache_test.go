@@ -55,7 +55,7 @@ func TestCachesShareABudget(t *testing.T) {
 // newOrderPartition returns a partition of orders with an empty store. It needs no brokers.
 func newOrderPartition(t *testing.T) *partition {
 	t.Helper()
-	pool := store.NewPool(1<<20, store.Window{Count: 1000, Age: time.Hour}, quiet)
+	pool := store.NewPool(1<<20, time.Hour, quiet)
 	t.Cleanup(pool.Close)
 	local, err := pool.Open(t.TempDir())
 	require.NoError(t, err)

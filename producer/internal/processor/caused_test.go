@@ -164,10 +164,7 @@ func TestTheRetryOfAnAcceptedCommandIsNotDenied(t *testing.T) {
 
 // The signature of a repetition can be valid after the accepted command has left the window.
 func TestACopyOfARepetitionHasNoEffect(t *testing.T) {
-	e := newCausedEnv(t, func(c *Config) {
-		c.WindowCount = 4
-		c.SignatureValid = time.Nanosecond
-	})
+	e := newCausedEnv(t, shortWindow())
 	credit := command("alice", "deposit")
 	credit.ID = "credit"
 	e.sendAs(ada, credit, 5)

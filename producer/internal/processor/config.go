@@ -20,7 +20,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
-	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -69,12 +68,11 @@ type Config struct {
 	// EventBytes is the maximum size of an event's body, 1 KiB to 100 MiB. The broker's message.max.bytes must allow
 	// for it. Default 900 KiB.
 	EventBytes int
-	// WindowCount and WindowAge determine how many accepted command IDs each partition remembers. Defaults 4,000,000
-	// and 24 h.
-	WindowCount int
-	WindowAge   time.Duration
+	// WindowAge is how long each partition at least remembers the ID of an accepted command. Default 24 h.
+	WindowAge time.Duration
 	// RoundEvents and RoundAge determine when a partition begins a snapshot round: after this number of events, or
-	// after this time if there was any event or the log has personal data. Defaults 100,000 and 10 minutes.
+	// after this time if there was any event or the log has personal data. Defaults 100,000 and 10 minutes. With a
+	// large deduplication window, it takes a multiple of RoundEvents (see roundSpacingEntries).
 	RoundEvents int
 	RoundAge    time.Duration
 	// RoundStep is how many snapshots of a round each transaction writes, 1 to 10,000. Default 500.
@@ -185,7 +183,6 @@ func (c Config) withDefaults() (Config, error) {
 	c.SnapshotEvents = cmp.Or(c.SnapshotEvents, 100)
 	c.InlineBytes = cmp.Or(c.InlineBytes, 1<<10)
 	c.EventBytes = cmp.Or(c.EventBytes, 900<<10)
-	c.WindowCount = cmp.Or(c.WindowCount, 4_000_000)
 	c.WindowAge = cmp.Or(c.WindowAge, 24*time.Hour)
 	c.RoundEvents = cmp.Or(c.RoundEvents, 100_000)
 	c.RoundAge = cmp.Or(c.RoundAge, 10*time.Minute)
@@ -224,8 +221,6 @@ func (c Config) withDefaults() (Config, error) {
 		return invalid("SnapshotEvents", c.SnapshotEvents, "at least 1")
 	case c.EventBytes < 1<<10 || c.EventBytes > 100<<20:
 		return invalid("EventBytes", c.EventBytes, "1 KiB to 100 MiB")
-	case c.WindowCount < 1:
-		return invalid("WindowCount", c.WindowCount, "at least 1")
 	case c.WindowAge < time.Minute:
 		return invalid("WindowAge", c.WindowAge, "at least 1m")
 	case c.RoundEvents < 1:
@@ -256,18 +251,16 @@ func (c Config) withDefaults() (Config, error) {
 // limits returns the settings that each partition needs.
 func (c *Config) limits() limits {
 	// Remember a command at least as long as its signature is valid, so that a copy is not executed again.
-	var minAge time.Duration
+	var signatureAge time.Duration
 	if c.Principals != nil {
-		minAge = cmp.Or(c.SignatureValid, signature.DefaultValid)
+		signatureAge = cmp.Or(c.SignatureValid, signature.DefaultValid)
 	}
-
-	minAge = max(minAge, c.Services.MaxValid())
 
 	return limits{
 		snapshotEvents: event.Version(c.SnapshotEvents),
 		inlineBytes:    c.InlineBytes,
 		eventBytes:     c.EventBytes,
-		window:         store.Window{Count: int64(c.WindowCount), Age: max(c.WindowAge, minAge), MinAge: minAge},
+		window:         max(c.WindowAge, signatureAge, c.Services.MaxValid()),
 		roundEvents:    int64(c.RoundEvents),
 		roundAge:       c.RoundAge,
 		roundStep:      c.RoundStep,

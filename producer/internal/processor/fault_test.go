@@ -308,7 +308,8 @@ func (l *testEnv) writeEvents(ctx context.Context, envs ...event.Envelope) {
 // all commands again.
 func TestAbsentOffsetIsNotZero(t *testing.T) {
 	l := newTestEnv(t, 1)
-	_, stop := l.startProcessor(func(c *Config) { c.WindowCount = 1 }) // so that the window cannot hide it
+	withShortWindow := shortWindow()
+	_, stop := l.startProcessor(withShortWindow) // so that the window cannot hide it
 	p := l.publisher()
 	for range 5 {
 		l.do(p, command("eve", "deposit"), amount(1))
@@ -327,7 +328,7 @@ func TestAbsentOffsetIsNotZero(t *testing.T) {
 
 	for _, dir := range []string{l.dir, t.TempDir()} {
 		l.dir = dir
-		_, stop := l.startProcessor(func(c *Config) { c.WindowCount = 1 })
+		_, stop := l.startProcessor(withShortWindow)
 		if o := l.do(p, command("fay", "deposit"), amount(1)); o.Kind != event.Accepted {
 			t.Fatalf("got %+v, want Accepted", o)
 		}

@@ -26,7 +26,7 @@ type limits struct {
 	snapshotEvents event.Version
 	inlineBytes    int
 	eventBytes     int
-	window         store.Window
+	window         time.Duration
 	roundEvents    int64
 	roundAge       time.Duration
 	roundStep      int

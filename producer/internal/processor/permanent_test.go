@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,10 +20,19 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// withShortWindow makes leaveWindow possible.
-func withShortWindow(c *Config) {
-	c.WindowCount = 4
-	c.SignatureValid = time.Nanosecond
+// shortWindow returns a configuration with which each new accepted command ends an epoch of the deduplication window,
+// because the clock then advances. That makes leaveWindow possible. Pass the same result to all processors of a test.
+func shortWindow() func(*Config) {
+	const epoch = 4 * time.Hour
+	var ahead atomic.Int64
+	return func(c *Config) {
+		c.Clock.Shift = func(t time.Time) time.Time { return t.Add(time.Duration(ahead.Load())) }
+		c.Hooks.Outcome = func(_ string, kind event.Kind, replayed bool) {
+			if kind == event.Accepted && !replayed {
+				ahead.Add(int64(epoch))
+			}
+		}
+	}
 }
 
 // leaveWindow pushes all commands out of the deduplication window.
@@ -33,7 +43,7 @@ func (e *causedEnv) leaveWindow() {
 }
 
 func TestAPermanentIDOutlastsTheWindow(t *testing.T) {
-	e := newCausedEnv(t, withShortWindow)
+	e := newCausedEnv(t, shortWindow())
 	requireNewEffect(t, e.react("once:credit", "deposit", 5))
 	assert.False(t, e.react("once:credit", "deposit", 5).Uncompared)
 	assert.Equal(t, wire.CodeCommandIDReused, e.react("once:credit", "deposit", 6).Code)
@@ -118,6 +128,7 @@ func TestACommandWithoutEventsIsDecidedAnewIfItIsReadAgain(t *testing.T) {
 }
 
 func TestSnapshotsHaveThePermanentIDs(t *testing.T) {
+	withShortWindow := shortWindow()
 	e := newCausedEnv(t, func(c *Config) {
 		withShortWindow(c)
 		c.RoundEvents = 1
@@ -156,10 +167,7 @@ func (e *causedEnv) awaitPermanentCount(count int) {
 
 func TestCommandsWithoutEffectDoNotShortenTheWindow(t *testing.T) {
 	authorizer := &fakeAuthorizer{decide: allowAll}
-	e := newCausedEnv(t, func(c *Config) {
-		withShortWindow(c)
-		c.Authorize = authorizer
-	})
+	e := newCausedEnv(t, func(c *Config) { c.Authorize = authorizer })
 	requireNewEffect(t, e.react("credit", "deposit", 5))
 	for range 12 {
 		authorizer.setDecision(denyAll)

@@ -582,7 +582,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 		}
 		cmd := c
 		l := &loadedStream{Snapshot: typ.EmptySnapshot()}
-		p := &partition{typ: typ, topics: accountTopics, store: scratchPartition(t, 1000).store}
+		p := &partition{typ: typ, topics: accountTopics, store: scratchPartition(t).store}
 		if err := s.verifySender(p, r, &cmd, record.JSON, tc.now); err != nil {
 			t.Fatal(err)
 		}

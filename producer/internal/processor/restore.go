@@ -354,7 +354,7 @@ func (rs *restorer) rebuildOnce(ctx context.Context, part *partition, log bounds
 	if log.committed >= 0 {
 		// The window needs the outcomes of recent commands only. Without a committed offset, the last outcome
 		// determines where to continue, however old it is.
-		since := time.Now().Add(-part.limits.window.Age).UnixMilli()
+		since := time.Now().Add(-part.limits.window).UnixMilli()
 		recent, err := partitionlog.Since(ctx, kadm.NewClient(rs.admin), part.number, since, part.topics.Outcomes)
 		if err != nil {
 			return err

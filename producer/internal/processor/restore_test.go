@@ -60,7 +60,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	part := scratchPartition(t, 1000)
+	part := scratchPartition(t)
 	eventsID := [16]byte(details[accountTopics.Events].ID)
 	rs := restorer{
 		admin:      cl,
@@ -314,13 +314,13 @@ func headOf(s *store.Store, id event.StreamID) (h store.Head, ok bool, err error
 	return h, ok, err
 }
 
-func scratchPartition(t *testing.T, window int64) *partition {
+func scratchPartition(t *testing.T) *partition {
 	t.Helper()
 	lim := limits{
 		snapshotEvents: 100,
 		inlineBytes:    1 << 10,
 		eventBytes:     1 << 20,
-		window:         store.Window{Count: window, Age: 24 * time.Hour},
+		window:         24 * time.Hour,
 	}
 	pool := store.NewPool(8<<20, lim.window, quiet)
 	t.Cleanup(pool.Close)
@@ -339,10 +339,10 @@ func scratchPartition(t *testing.T, window int64) *partition {
 	}
 }
 
-// After a restore, the window has the last commands, with or without events.
+// After a restore, the window has all commands, with or without events.
 func TestWindowAfterRestore(t *testing.T) {
-	const window, total = 2_000, 20_000
-	p := scratchPartition(t, window)
+	const total = 20_000
+	p := scratchPartition(t)
 	w, err := newLoader(p, p.cp, extendStore)
 	if err != nil {
 		t.Fatal(err)
@@ -386,7 +386,7 @@ func TestWindowAfterRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for i := total - window; i < total; i++ {
+	for i := range total {
 		k, ok, err := p.store.Accepted(p.cp.Epoch, commandKeyOf(event.StreamKey(stream(i)), "", "x"))
 		if !ok || err != nil || !k.HasDigest {
 			t.Fatalf("command %d of %d: %+v %v %v", i, total, k, ok, err)
@@ -615,14 +615,14 @@ func TestOldStoreRevokesLaterRounds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	pool := store.NewPool(8<<20, store.Window{Count: 1000, Age: 24 * time.Hour}, quiet)
+	pool := store.NewPool(8<<20, 24*time.Hour, quiet)
 	defer pool.Close()
 	s, err := pool.Open(filepath.Join(first, "account", "0"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	old := scratchPartition(t, 1000)
+	old := scratchPartition(t)
 	empty := old.store
 	defer func() { old.store = empty }()
 	old.store = s

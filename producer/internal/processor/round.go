@@ -2,6 +2,7 @@ package processor
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -35,6 +36,10 @@ const (
 	// roundWaitTimeout is how long a round waits for commands on its partition while other partitions have commands.
 	// After that, it runs a separate transaction.
 	roundWaitTimeout = time.Second
+	// A round reads the whole current epoch of the deduplication window to find the new commands. So for each
+	// roundSpacingEntries entries of that epoch, the next round waits for Config.RoundEvents more events. The work
+	// would otherwise grow with the square of the load.
+	roundSpacingEntries = 500_000
 )
 
 // round is the state of a partition's snapshot rounds.
@@ -48,9 +53,9 @@ type round struct {
 	// lastMarker is the marker of the last complete round, and marker is the marker of the round in progress. Each is
 	// nil if there is no such round.
 	lastMarker, marker *cqrsflowv1.CheckpointMarker
-	// window is the position in the deduplication window at which the round continues, or nil once the window is
-	// written. mark is the position among the marks at which the round continues.
-	window, mark store.Cursor
+	window             windowProgress
+	// mark is the position among the marks at which the round continues.
+	mark store.Cursor
 	// firstEpoch is the first epoch that can contain commands after lastMarker. It is 0 until this owner has completed
 	// a round, because an adopted marker does not record it (see adopt.go).
 	firstEpoch int64
@@ -63,12 +68,11 @@ type round struct {
 
 // roundStep is one transaction's contribution to a snapshot round.
 type roundStep struct {
-	window, mark store.Cursor // the values of round.window and round.mark after the transaction
+	// window and mark are the values of round.window and round.mark after the transaction.
+	window windowProgress
+	mark   store.Cursor
 	// unwritten are the marks of streams that got no snapshot.
 	unwritten []store.Mark
-	// pages is the marker's list of pages, including the page that the transaction writes. It is nil if the transaction
-	// writes no page.
-	pages *cqrsflowv1.KnownWindow
 	// permanentEnd is the number after the last permanent ID that the transaction writes, or 0.
 	permanentEnd int64
 	// last is the last record that the transaction writes, or nil.
@@ -84,7 +88,8 @@ func (p *partition) isRoundDue(now time.Time) bool {
 	}
 
 	isOld := now.Sub(p.round.beganAt) >= p.limits.roundAge
-	return p.eventsSinceRound() >= p.limits.roundEvents || (isOld && p.needsTimedRound())
+	spacing := 1 + p.cp.EpochCount/roundSpacingEntries
+	return p.eventsSinceRound()/spacing >= p.limits.roundEvents || (isOld && p.needsTimedRound())
 }
 
 // needsTimedRound reports whether a round begins when the last round has reached its maximum age.
@@ -167,8 +172,8 @@ func (p *partition) advanceRound(now time.Time, maxSnapshots int, produce emit) 
 
 	step.window = current.window
 	step.mark = current.mark
-	if current.window != nil {
-		return p.writePage(emit)
+	if current.window.next != nil {
+		return p.advanceWindow(emit)
 	}
 
 	if hasWritten, err := p.writePermanentPage(emit); hasWritten || err != nil {
@@ -245,11 +250,14 @@ func (p *partition) beginRound(now time.Time) {
 			Epoch:         p.cp.Epoch,
 			Count:         p.cp.EpochCount,
 			BeganUnixNano: p.cp.EpochBegan,
-			Pages:         current.lastMarker.GetWindow().GetPages(),
-			Checksums:     current.lastMarker.GetWindow().GetChecksums(),
+			Pages:         slices.Clone(current.lastMarker.GetWindow().GetPages()),
+			Checksums:     slices.Clone(current.lastMarker.GetWindow().GetChecksums()),
 		},
 	}
-	current.window = store.EpochStart(current.firstEpoch)
+	current.window = windowProgress{}
+	if current.lastMarker == nil || current.lastMarker.CommandOffset != p.cp.NextCommand {
+		current.window.next = store.EpochStart(current.firstEpoch)
+	}
 }
 
 // writeMarker writes a marker to the snapshots topic. A nil marker means that there is no complete round.
@@ -326,9 +334,7 @@ func (p *partition) recordRound(batch *store.Batch) error {
 	current.begun = true
 	current.window = step.window
 	current.mark = step.mark
-	if step.pages != nil {
-		current.marker.Window = step.pages
-	}
+	step.window.slot.listIn(current.marker.Window)
 	if !step.done {
 		return nil
 	}

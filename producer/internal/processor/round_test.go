@@ -29,7 +29,7 @@ type roundEnv struct {
 }
 
 func newRoundEnv(t *testing.T) *roundEnv {
-	l := &roundEnv{t: t, p: scratchPartition(t, 1000), saved: map[string][]event.Version{}}
+	l := &roundEnv{t: t, p: scratchPartition(t), saved: map[string][]event.Version{}}
 	l.p.limits.roundEvents = 4
 	l.p.limits.roundAge = time.Hour
 	l.handler = commandHandler{enc: &encoder{}, emit: func(r *kgo.Record) {

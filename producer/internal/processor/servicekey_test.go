@@ -153,7 +153,7 @@ func TestASignatureIsOnlyForItsLog(t *testing.T) {
 		for sender, cmd := range map[string]wire.Command{"application": byApplication, "service": byService} {
 			t.Run(name+"/"+sender, func(t *testing.T) {
 				t.Parallel()
-				part := scratchPartition(t, 1000)
+				part := scratchPartition(t)
 				part.topics = topology.TopicsOf(tc.prefix, tc.aggregate)
 				part.recovery = tc.recovery
 				cmd.Aggregate = tc.aggregate

@@ -16,16 +16,16 @@ func TestRoundsContinueLostSnapshots(t *testing.T) {
 	for name, c := range map[string]struct {
 		// stream gets a command before the loss. Only s0 to s4 get commands afterwards.
 		stream string
-		// window determines whether the lost pages of known commands still matter. With a small window, they do not.
-		window int
+		// window determines whether the lost pages of known commands still matter. With a short window, they do not.
+		window func(*Config)
 		want   wire.Outcome
 	}{
-		"a state":         {"quiet", 4, wire.Outcome{Version: 2}},
-		"a known command": {"s0", 1000, wire.Outcome{Version: 1 + 8 + 8, Replayed: true}},
+		"a state":         {"quiet", shortWindow(), wire.Outcome{Version: 2}},
+		"a known command": {"s0", func(*Config) {}, wire.Outcome{Version: 1 + 8 + 8, Replayed: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLossEnv(t)
-			config := func(cfg *Config) { l.detectLosses(cfg); cfg.WindowCount = c.window }
+			config := func(cfg *Config) { l.detectLosses(cfg); c.window(cfg) }
 			p := l.publisher()
 			early := command(c.stream, "deposit")
 			early.ID = "key-1"
@@ -58,26 +58,28 @@ func TestOverwrittenPageIsDetected(t *testing.T) {
 		}
 	}
 	write := func(id string) (page *kgo.Record, m *cqrsflowv1.CheckpointMarker) {
-		p := scratchPartition(t, 1000)
+		p := scratchPartition(t)
 		p.begin()
 		p.remember(commandKeyOf("s", "", id), store.Accepted{})
 		must(p.commit())
 		p.round = round{
-			window: store.EpochStart(0),
+			window: windowProgress{next: store.EpochStart(0)},
 			marker: &cqrsflowv1.CheckpointMarker{Window: &cqrsflowv1.KnownWindow{}},
 		}
-		must(p.writePage(func(r *kgo.Record) { page = r }))
+		p.overlay.round.window = p.round.window
+		must(p.advanceWindow(func(r *kgo.Record) { page = r }))
 		must(p.commit())
 		return page, p.round.marker
 	}
 	ours, marker := write("one")
 	theirs, _ := write("other")
 	for page, want := range map[*kgo.Record]bool{ours: true, theirs: false} {
-		b, err := scratchPartition(t, 1000).store.NewSnapshotLoader()
+		b, err := scratchPartition(t).store.NewSnapshotLoader()
 		must(err)
-		_, err = savePage(b, page, 0)
+		pages := newPageReader(b, 0)
+		_, err = pages.save(page)
 		must(err)
-		intact, err := b.AddPages(neededPages(marker.Window))
+		intact, err := pages.load(t.Context(), marker.Window)
 		must(err)
 		if intact != want {
 			t.Errorf("the pages are intact: got %v, want %v", intact, want)

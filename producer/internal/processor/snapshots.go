@@ -32,6 +32,7 @@ func (rs *restorer) fromSnapshots(
 	}
 	defer func() { err = errors.Join(err, snapshotLoader.Close()) }()
 	var marker *cqrsflowv1.CheckpointMarker // of the last complete round
+	pages := newPageReader(snapshotLoader, initial.Generation)
 	damaged := false
 	eventsEnd := log.end[part.topics.Events]
 	span := partitionlog.Span{Topic: part.topics.Snapshots, Partition: part.number, To: log.end[part.topics.Snapshots]}
@@ -64,8 +65,8 @@ func (rs *restorer) fromSnapshots(
 					"%s ends at offset %d, but there are snapshots of events up to %d",
 					part.topics.Events, eventsEnd, parsed.EventOffset)
 			}
-		case strings.HasPrefix(key, pageKeyPrefix):
-			status, err = savePage(snapshotLoader, rec, initial.Generation)
+		case strings.HasPrefix(key, pageKeyPrefix), strings.HasPrefix(key, laterPageKeyPrefix):
+			status, err = pages.save(rec)
 		case strings.HasPrefix(key, permanentKeyPrefix):
 			status, err = savePermanentPage(snapshotLoader, rec, initial.Generation)
 		case strings.HasPrefix(key, "!"):
@@ -97,7 +98,7 @@ func (rs *restorer) fromSnapshots(
 		return false, fmt.Errorf("restore %s: %w", part, err)
 	}
 
-	hasAllPages, err := snapshotLoader.AddPages(neededPages(marker.GetWindow()))
+	hasAllPages, err := pages.load(ctx, marker.GetWindow())
 	if err == nil && hasAllPages {
 		hasAllPages, err = snapshotLoader.AddPermanentPages(ctx, permanentSummaryOf(marker))
 	}

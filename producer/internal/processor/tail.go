@@ -216,7 +216,7 @@ func (t *tailReader) loadEvent(env *event.Envelope) error {
 // expectsOutcome reports whether the log must have the outcome of an event. Older outcomes expire, and a rebuild does
 // not read those before the deduplication window.
 func (t *tailReader) expectsOutcome(env *event.Envelope) bool {
-	isRecent := time.Since(env.RecordedTime) < t.part.limits.window.Age/2
+	isRecent := time.Since(env.RecordedTime) < t.part.limits.window/2
 	return isRecent && env.Offset >= t.part.recovery.Beginning().Events
 }
 

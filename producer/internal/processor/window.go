@@ -18,10 +18,9 @@ import (
 )
 
 // The deduplication window remembers accepted commands, so that a repeated command gets its first outcome again. By
-// default, it covers the commands of the last 24 hours, up to 4,000,000 per partition. A signed command is remembered
-// at least as long as its signature is valid, however many commands follow. So an attacker cannot repeat the command
-// with a copy of its record. For the same reason, the window also contains the signatures of commands that were not
-// accepted, or were repetitions. Those do not count towards the limit.
+// default, it covers the commands of the last 24 hours, however many they are. A signed command is remembered at least
+// as long as its signature is valid. So an attacker cannot repeat the command with a copy of its record. For the same
+// reason, the window also contains the signatures of commands that were not accepted, or were repetitions.
 
 // hashBytes is the number of bytes of a SHA-256 hash that keys and digests keep.
 const hashBytes = 16

@@ -2,6 +2,7 @@ package processor
 
 import (
 	"encoding/base64"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	benchv1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/bench/v1"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -92,9 +94,36 @@ func TestTheWindowOutlastsEverySignature(t *testing.T) {
 		time.Hour:       {Principals: keys, Services: services},
 		24 * time.Hour:  {Principals: keys, Services: services, SignatureValid: 24 * time.Hour},
 	} {
-		window := cfg.limits().window
-		assert.Equal(t, want, window.MinAge)
-		assert.Equal(t, want, window.Age)
+		assert.Equal(t, want, cfg.limits().window)
+	}
+}
+
+func TestTheWindowLastsADayUnderAnyLoad(t *testing.T) {
+	cfg, err := Config{
+		Kafka: []kgo.Opt{kgo.SeedBrokers("unused")}, Types: []*aggregates.Type{accountType()},
+		Dir: t.TempDir(), Instance: "test",
+	}.withDefaults()
+	require.NoError(t, err)
+	pool := store.NewPool(1<<20, cfg.limits().window, quiet)
+	defer pool.Close()
+	s, err := pool.Open(cfg.Dir)
+	require.NoError(t, err)
+	defer func() { assert.NoError(t, s.Close()) }()
+
+	const perMinute = 60 * 10_000
+	begin := time.Now()
+	var cp store.Checkpoint
+	for elapsed := time.Duration(0); elapsed <= 24*time.Hour; elapsed += time.Minute {
+		batch := s.NewBatch(cp)
+		accepted := store.Accepted{Recorded: begin.Add(elapsed).UnixNano()}
+		batch.Remember(commandKeyOf("s", "", elapsed.String()), &accepted)
+		batch.Checkpoint.EpochCount += perMinute // stands for the other commands of that minute
+		require.NoError(t, errors.Join(batch.Commit(), batch.Close()))
+		cp = batch.Checkpoint
+
+		_, isRemembered, err := s.Accepted(cp.Epoch, commandKeyOf("s", "", "0s"))
+		require.NoError(t, err)
+		require.True(t, isRemembered, "the first command is forgotten after %v", elapsed)
 	}
 }
 

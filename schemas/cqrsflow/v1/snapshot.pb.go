@@ -289,15 +289,15 @@ type KnownWindow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of the current epoch.
 	Epoch int64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The number of commands in the current epoch.
+	// The number of entries in the current epoch.
 	Count int64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	// When the first command of the current epoch was decided, in nanoseconds since 1970 UTC.
 	BeganUnixNano int64 `protobuf:"varint,3,opt,name=began_unix_nano,json=beganUnixNano,proto3" json:"began_unix_nano,omitempty"`
-	// The epoch of each KnownCommands record, indexed by the page number in the record's key. A page is reused after its
-	// epoch has left the window.
+	// The epoch of each slot, indexed by the slot's number. A slot consists of the KnownCommands records that have this
+	// number in their keys. It is reused after its epoch has left the window.
 	Pages []int64 `protobuf:"varint,4,rep,packed,name=pages,proto3" json:"pages,omitempty"`
-	// The CRC-32 (IEEE) of each page's record value. It is used to detect a page that was overwritten by a snapshot round
-	// of another owner of the partition.
+	// The CRC-32 (IEEE) of the concatenated record values of each slot. It is used to detect a page that is missing, or
+	// was overwritten by a snapshot round of another owner of the partition.
 	Checksums     []uint32 `protobuf:"fixed32,5,rep,packed,name=checksums,proto3" json:"checksums,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

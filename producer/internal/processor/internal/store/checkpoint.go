@@ -22,8 +22,8 @@ type Checkpoint struct {
 	// Recorded is the recorded time of the last event, in nanoseconds since 1970.
 	Recorded int64
 	// The deduplication window is divided into epochs: groups of consecutive commands that expire together. Epoch is
-	// the number of the current epoch. EpochCount is the number of its commands, and EpochBegan is the recorded time of
-	// its first command, in nanoseconds since 1970.
+	// the number of the current epoch. EpochCount is the number of its entries, and EpochBegan is the recorded time of
+	// its first entry, in nanoseconds since 1970.
 	Epoch, EpochCount, EpochBegan int64
 	// Generation is the log's generation when the store was built. The generation changes with each recovery from a
 	// loss of data (see topology.Recovery). It is 0 if the log had never lost data.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/stretchr/testify/assert"
@@ -11,7 +12,7 @@ import (
 )
 
 func TestADamagedStoreIsNotOpenedAgain(t *testing.T) {
-	pool := newPool(t, Window{Count: 100})
+	pool := newPool(t, time.Hour)
 	s, err := pool.Open(t.TempDir())
 	require.NoError(t, err)
 	assert.Panics(t, func() { s.opts.EventListener.DataCorruption(pebble.DataCorruptionInfo{Path: "8.sst"}) })

@@ -3,83 +3,104 @@ package store
 import (
 	"context"
 	"encoding/binary"
+	"math"
 	"slices"
 )
 
 // filter avoids most lookups in the deduplication window: it recognises nearly all new commands as new without reading
-// the store. It is a chain of Bloom filters (Bloom 1970), which grow up to as many commands as the window must
-// contain, so that a quiet partition needs little memory. A Bloom filter is removed when all of its commands have left
-// the window. All bits of a command are in one block, so that a lookup reads the main memory only once for each Bloom
+// the store. It is a chain of Bloom filters (Bloom 1970), which grow with the number of commands in the window,
+// so that a quiet partition needs little memory. A Bloom filter is removed when all of its commands have left the
+// window. All bits of a command are in one block, so that a lookup reads the main memory only once for each Bloom
 // filter (Putze, Sanders and Singler 2007). With 16 bits per command and 6 probes, each Bloom filter causes an
 // unnecessary lookup for about one new command in 800.
 type filter struct {
 	generations []generation // oldest first
 	count       int          // commands in the newest generation
-	capacity    int          // commands in the largest generation
 	// pending delivers a filter with the commands that the store already contained (see Resume). Until that filter
-	// arrives, mayContain returns true for every command. Afterwards, pending is nil.
+	// arrives, epochsOf returns all epochs for every command. Afterwards, pending is nil.
 	pending chan *filter
 }
 
-// generation is one of the Bloom filters. words contains its bits, and epoch is the epoch (see Window) of its newest
-// command.
+// generation is one of the Bloom filters. words contains its bits. Its commands are in the epochs from firstEpoch to
+// lastEpoch.
 type generation struct {
-	words []uint64
-	epoch int64
+	words                 []uint64
+	firstEpoch, lastEpoch int64
 }
 
+// capacity returns the number of commands for which the generation is sized.
+func (g *generation) capacity() int { return len(g.words) * bitsPerWord / bitsPerCommand }
+
 const (
-	bitsPerCommand    = 16
-	probesPerKey      = 6
-	minFilterCapacity = 1 << 10 // commands
-	bitsPerWord       = 64
+	bitsPerCommand = 16
+	probesPerKey   = 6
+	bitsPerWord    = 64
 	// A block has the size of a CPU's cache line.
 	wordsPerBlock = 8
 	bitsPerBlock  = wordsPerBlock * bitsPerWord
-	// The first generation is sized for at most firstCapacity commands, and each further one is growthFactor times as
-	// large.
-	firstCapacity = 256_000
-	growthFactor  = 4
+	// The first generation is sized for firstCapacity commands, and each further one is growthFactor times as large, up
+	// to largeCapacity. A large window has about largeGenerations generations instead, because a lookup probes each of
+	// them. Fewer would waste memory, because the newest is partly empty, and the oldest has partly expired.
+	firstCapacity    = 256_000
+	growthFactor     = 4
+	largeCapacity    = 4_000_000
+	largeGenerations = 8
 )
-
-// newFilter returns a filter for a window of n commands. It takes 2 bytes of memory per command in the window,
-// allocated as needed.
-func newFilter(n int64) *filter {
-	return &filter{capacity: int(max(n, minFilterCapacity))}
-}
 
 // add adds a command that is in an epoch of the window.
 func (f *filter) add(key CommandKey, epoch int64) {
-	if newest := f.newestCapacity(); f.count >= newest {
-		capacity := min(max(firstCapacity, growthFactor*newest), f.capacity)
-		f.generations = slices.DeleteFunc(f.generations, func(g generation) bool {
-			return Expired(g.epoch, epoch)
-		})
-		wordCount := (capacity*bitsPerCommand + bitsPerBlock - 1) / bitsPerBlock * wordsPerBlock
-		f.generations = append(f.generations, generation{words: make([]uint64, wordCount)})
-		f.count = 0
+	g := f.newest()
+	if g == nil || f.count >= g.capacity() || epoch > g.lastEpoch {
+		g = f.advance(epoch)
 	}
 
 	f.count++
-	g := &f.generations[len(f.generations)-1]
-	g.epoch = max(g.epoch, epoch)
+	g.firstEpoch = min(g.firstEpoch, epoch)
 	f.probe(g.words, key, func(word *uint64, bit uint64) bool {
 		*word |= bit
 		return true
 	})
 }
 
-// newestCapacity returns the number of commands for which the newest generation is sized, or 0 if there is none.
-func (f *filter) newestCapacity() int {
+// newest returns the newest generation, or nil if there is none.
+func (f *filter) newest() *generation {
 	if len(f.generations) == 0 {
-		return 0
+		return nil
 	}
 
-	return len(f.generations[len(f.generations)-1].words) * bitsPerWord / bitsPerCommand
+	return &f.generations[len(f.generations)-1]
 }
 
-// mayContain returns false only if the key was never added, or was added so long ago that it has left the window.
-func (f *filter) mayContain(key CommandKey) bool {
+// advance removes the generations that have expired in an epoch, and returns one with room for a command of that epoch.
+func (f *filter) advance(epoch int64) *generation {
+	current := f.newest()
+	if current != nil && f.count < current.capacity() {
+		current.lastEpoch = epoch
+		f.removeExpired(epoch)
+		return f.newest()
+	}
+
+	f.removeExpired(epoch)
+	total, grown := 0, firstCapacity
+	for _, g := range f.generations {
+		total += g.capacity()
+		grown = growthFactor * g.capacity()
+	}
+
+	capacity := min(grown, max(largeCapacity, total/largeGenerations))
+	wordCount := (capacity*bitsPerCommand + bitsPerBlock - 1) / bitsPerBlock * wordsPerBlock
+	f.generations = append(f.generations, generation{make([]uint64, wordCount), epoch, epoch})
+	f.count = 0
+	return f.newest()
+}
+
+func (f *filter) removeExpired(epoch int64) {
+	f.generations = slices.DeleteFunc(f.generations, func(g generation) bool { return Expired(g.lastEpoch, epoch) })
+}
+
+// epochsOf returns the range of the epochs that can contain a key. For nearly all keys that are not in the window, the
+// range is empty: last is less than first.
+func (f *filter) epochsOf(key CommandKey) (first, last int64) {
 	if f.pending != nil {
 		select {
 		case earlier := <-f.pending:
@@ -90,12 +111,20 @@ func (f *filter) mayContain(key CommandKey) bool {
 
 			f.generations = append(earlier.generations, f.generations...)
 		default:
-			return true
+			return 0, math.MaxInt64
 		}
 	}
 
+	first, last = math.MaxInt64, -1
 	has := func(word *uint64, bit uint64) bool { return *word&bit != 0 }
-	return slices.ContainsFunc(f.generations, func(g generation) bool { return f.probe(g.words, key, has) })
+	for i := range f.generations {
+		if g := &f.generations[i]; f.probe(g.words, key, has) {
+			first = min(first, g.firstEpoch)
+			last = max(last, g.lastEpoch)
+		}
+	}
+
+	return first, last
 }
 
 // probe calls visit for each of the key's bits in a Bloom filter, and reports whether all calls returned true. It stops
@@ -123,7 +152,7 @@ func (f *filter) probe(words []uint64, key CommandKey, visit func(*uint64, uint6
 // filter. The filter is filled in the background, because a million commands take a second. Until the filter is
 // complete, or if filling it fails, all lookups go to Pebble.
 func (s *Store) Resume() {
-	current := newFilter(s.window.Count)
+	current := &filter{}
 	s.filter = current
 	if s.cancelFill != nil {
 		s.cancelFill()
@@ -134,7 +163,7 @@ func (s *Store) Resume() {
 	pending := make(chan *filter, 1)
 	current.pending = pending
 	s.filling.Go(func() {
-		filled := newFilter(int64(current.capacity))
+		filled := &filter{}
 		err := s.scan([]byte{kindAccepted}, []byte{kindAccepted + 1}, func(key, _ []byte) bool {
 			if len(key) == numberedPrefixLen+len(CommandKey{}) {
 				filled.add(CommandKey(key[numberedPrefixLen:]), epochIn(key))

@@ -3,50 +3,75 @@ package store
 import (
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/stretchr/testify/require"
 )
 
-// The filter contains every command of the window, stays bounded in size, and has few false positives.
+func (f *filter) mayContain(key CommandKey) bool {
+	first, last := f.epochsOf(key)
+	return first <= last
+}
+
+func (f *filter) bytes() (size int) {
+	for _, g := range f.generations {
+		size += len(g.words) * bitsPerWord / 8
+	}
+
+	return size
+}
+
+// The filter contains every command of the window in its epoch, stays bounded in size, and has few false positives.
 func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
-	const window = 20_000
-	f := newFilter(window)
-	key := func(i int) CommandKey { return keyOf(strconv.Itoa(i)) }
-	// As many commands as the window must have fill four epochs.
-	epoch := func(i int) int64 { return int64(i / (window / epochsPerLimit)) }
-	for i := range 5 * window {
-		f.add(key(i), epoch(i))
-		if i%997 == 0 {
-			// all epochs that are still there
-			for j := max(0, i-windowEpochs*window/epochsPerLimit+window/epochsPerLimit); j <= i; j += 101 {
-				if !f.mayContain(key(j)) {
-					t.Fatalf("after adding key %d, the filter lacks key %d", i, j)
-				}
+	const perEpoch, epochs = 100_000, 2 * windowEpochs
+	var f filter
+	for i := range int64(epochs * perEpoch) {
+		epoch := i / perEpoch
+		f.add(numberedKey(i), epoch)
+		if i%9973 != 0 {
+			continue
+		}
+
+		for j := max(0, epoch-windowEpochs+1) * perEpoch; j <= i; j += 1009 {
+			if first, last := f.epochsOf(numberedKey(j)); j/perEpoch < first || j/perEpoch > last {
+				t.Fatalf("after adding key %d, key %d is said to be in the epochs %d to %d", i, j, first, last)
 			}
 		}
 	}
 
-	if n := len(f.generations); n > windowEpochs/epochsPerLimit+1 {
-		t.Errorf("the filter has %d generations, which is too many", n)
-	}
+	require.Len(t, f.generations, 2, "the first of three generations has expired")
 
 	wrong := 0
-	for i := range window {
-		if f.mayContain(key(-1 - i)) {
+	for i := range int64(perEpoch) {
+		if f.mayContain(numberedKey(-1 - i)) {
 			wrong++
 		}
 	}
 
-	if wrong > window/50 {
-		t.Errorf("%d of %d new keys look known", wrong, window)
+	require.Less(t, wrong, perEpoch/200, "new keys that look known")
+}
+
+// Under any load, a lookup probes few generations, and a command takes few bytes. The memory is freed after the load.
+func TestFilterOfALargeWindow(t *testing.T) {
+	const perEpoch = 12_500_000 // 1,000 commands per second
+	var f filter
+	for added := 0; added < 3*windowEpochs*perEpoch; added += f.count {
+		f.add(CommandKey{}, int64(added/perEpoch))
+		f.count = f.newest().capacity() // adding that many commands would take long
+		f.newest().lastEpoch = int64((added + f.count) / perEpoch)
+		require.LessOrEqual(t, len(f.generations), 24)
+		require.Less(t, f.bytes(), 3*windowEpochs*perEpoch)
 	}
+
+	f.add(CommandKey{}, f.newest().lastEpoch+windowEpochs)
+	require.Equal(t, firstCapacity*bitsPerCommand/8, f.bytes())
 }
 
 // While the store's commands are being read, the filter reports every command as possibly known. Afterwards, it
 // contains the store's commands and those that were added in the meantime.
 func TestFilterOfAStore(t *testing.T) {
-	s := open(t, Window{Count: 100})
+	s := open(t, time.Hour)
 	old := keyOf("old")
 	recent := keyOf("recent")
 	unknown := keyOf("unknown")
@@ -54,7 +79,7 @@ func TestFilterOfAStore(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	f := newFilter(100)
+	f := &filter{}
 	f.pending = make(chan *filter)
 	if !f.mayContain(unknown) {
 		t.Error("a command is new although the store has not been read")
@@ -70,14 +95,14 @@ func TestFilterOfAStore(t *testing.T) {
 }
 
 func TestFilterGrowsWithItsCommands(t *testing.T) {
-	f := newFilter(100 * firstCapacity)
+	f := &filter{}
 	f.add(keyOf("first"), 0)
-	require.Equal(t, firstCapacity, f.newestCapacity())
+	require.Equal(t, firstCapacity, f.newest().capacity())
 
 	for i := range firstCapacity {
 		f.add(keyOf(strconv.Itoa(i)), 0)
 	}
 
-	require.Equal(t, growthFactor*firstCapacity, f.newestCapacity())
+	require.Equal(t, growthFactor*firstCapacity, f.newest().capacity())
 	require.True(t, f.mayContain(keyOf("first")))
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -55,7 +56,7 @@ func TestFullDiskLeavesAUsableStore(t *testing.T) {
 		dir := t.TempDir()
 		var logged logtest.Lines
 		var reported atomic.Int64
-		pool := newPool(t, Window{Count: 100})
+		pool := newPool(t, time.Hour)
 		pool.log = pebbleLog{slog.New(slog.NewTextHandler(&logged, nil))}
 		pool.FS = diskFullAfter(operations)
 		pool.OnDiskFull = func(error) { reported.Add(1) }

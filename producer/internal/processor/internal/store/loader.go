@@ -51,7 +51,7 @@ func (s *Store) NewLoader(cp Checkpoint, fresh bool) (*Loader, error) {
 		return nil, err
 	}
 	if fresh {
-		s.filter = newFilter(s.window.Count)
+		s.filter = &filter{}
 	}
 
 	permanent := newSorter(dir, streamSortBytes)

@@ -52,7 +52,7 @@ func takePages(t testing.TB, s *Store, cp Checkpoint) (pages []PermanentPage) {
 }
 
 func TestPermanentPages(t *testing.T) {
-	window := Window{Count: 100}
+	window := time.Hour
 	owner, follower := open(t, window), open(t, window)
 	var marker, later Checkpoint
 	addPermanent(t, owner, &marker, 30_000)
@@ -111,7 +111,7 @@ func TestPermanentPages(t *testing.T) {
 // BenchmarkPermanentIDs measures one partition with b.N permanent IDs, without Kafka. Run it with -benchtime 30000000x.
 func BenchmarkPermanentIDs(b *testing.B) {
 	const perTransaction, perRound = 2000, 100_000
-	pool := NewPool(64<<20, Window{Count: 100}, slog.New(slog.DiscardHandler))
+	pool := NewPool(64<<20, time.Hour, slog.New(slog.DiscardHandler))
 	defer pool.Close()
 	owner, ownerErr := pool.Open(b.TempDir())
 	cold, coldErr := pool.Open(b.TempDir())

@@ -7,7 +7,9 @@ import (
 	"maps"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -15,32 +17,28 @@ import (
 // SnapshotLoader builds a store from the records of the snapshots topic. Afterwards, the store catches up with the log
 // like any other store.
 //
-// Entries are collected in memory up to a limit. Each such group, called a run, is sorted and written to separate
-// tables. Pebble looks for an entry in the latest tables first, so the runs do not have to be merged here. Runs often
-// do not even overlap, because the first snapshot round after a long log writes the streams in sorted order.
+// The entries of streams are collected in memory up to a limit. Each such group, called a run, is sorted and written to
+// separate tables. Pebble looks for an entry in the latest tables first, so the runs do not have to be merged here.
+// Runs often do not even overlap, because the first snapshot round after a long log writes the streams in sorted order.
 type SnapshotLoader struct {
 	store *Store
-	// streams sorts heads and snapshots. accepted sorts the accepted commands.
-	streams, accepted *sorter
-	tables            *tableWriter
-	key, value        []byte // reusable buffers
-	remove            func() // removes the temporary files
-	// pageFile is a temporary file with the commands of all saved pages, and pageFileBytes is its size.
-	pageFile              *os.File
-	pageFileBytes         int64
-	pages, permanentPages []savedPage
+	// streams sorts heads and snapshots.
+	streams    *sorter
+	tables     *tableWriter
+	key, value []byte // reusable buffers
+	remove     func() // removes the temporary files
+	// slots contains the slots of the window that have a temporary file, each with its rank in the topic. savedPages is
+	// the next rank.
+	slots      map[int]int
+	savedPages int
+	// pageFile is a temporary file with the commands of all permanentPages, and pageFileBytes is its size.
+	pageFile       *os.File
+	pageFileBytes  int64
+	permanentPages []savedPage
 }
 
-// PageID identifies the contents of a page in the snapshots topic.
-type PageID struct {
-	Number   int
-	Checksum uint32
-}
-
-// savedPage is a page in SnapshotLoader.pageFile.
+// savedPage is a PermanentPage in SnapshotLoader.pageFile.
 type savedPage struct {
-	// id is set for a page of the window, and first for a permanent page.
-	id    PageID
 	first int64
 	// start and bytes locate the page in the file.
 	start int64
@@ -60,15 +58,15 @@ func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
 		return nil, err
 	}
 
-	s.filter = newFilter(s.window.Count)
-	// The sorters get the largest possible limit, because SnapshotLoader.add empties them before they need files.
+	s.filter = &filter{}
+	// The sorter gets the largest possible limit, because SnapshotLoader.add empties it before it needs files.
 	return &SnapshotLoader{
 		store:    s,
 		remove:   remove,
 		pageFile: pageFile,
 		tables:   &tableWriter{store: s, dir: dir},
 		streams:  newSorter(dir, math.MaxInt32),
-		accepted: newSorter(dir, math.MaxInt32),
+		slots:    map[int]int{},
 	}, nil
 }
 
@@ -76,7 +74,6 @@ func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
 func (l *SnapshotLoader) Close() error {
 	err := errors.Join(l.tables.close(), l.pageFile.Close())
 	l.streams.close()
-	l.accepted.close()
 	l.remove()
 	return err
 }
@@ -86,7 +83,7 @@ func (l *SnapshotLoader) Close() error {
 func (l *SnapshotLoader) Add(id event.StreamKey, head Head, state []byte, inline bool) error {
 	if l.store.Indexes != nil && l.store.Indexes(id) {
 		l.key = appendKey(l.key[:0], kindUnindexed, id)
-		if err := l.add(l.streams, streamSortBytes, nil); err != nil {
+		if err := l.add(nil); err != nil {
 			return err
 		}
 	}
@@ -105,30 +102,43 @@ func (l *SnapshotLoader) Add(id event.StreamKey, head Head, state []byte, inline
 	// data must not stay there, so an empty snapshot replaces it.
 	if !inline || l.store.Personal {
 		l.key = appendKey(l.key[:0], kindSnapshot, id)
-		if err := l.add(l.streams, streamSortBytes, snapshot); err != nil {
+		if err := l.add(snapshot); err != nil {
 			return err
 		}
 	}
 
 	l.key = appendKey(l.key[:0], kindHead, id)
 	l.value = head.append(l.value[:0])
-	return l.add(l.streams, streamSortBytes, l.value)
+	return l.add(l.value)
 }
 
 // SavePage keeps the commands of a page for AddPages. They cannot be added yet, because only the marker at the end of
-// the topic determines which pages are needed, and in which epochs.
-func (l *SnapshotLoader) SavePage(id PageID, commands []byte) error {
-	l.pages = append(l.pages, savedPage{id: id, start: l.pageFileBytes, bytes: len(commands)})
-	return l.writePage(commands)
+// the topic determines which slots are needed, and in which epochs. The first page of a slot replaces the slot's
+// earlier pages, so that the temporary files are not larger than the compacted topic.
+func (l *SnapshotLoader) SavePage(slot int, isFirst bool, commands []byte) error {
+	mode := os.O_APPEND
+	if isFirst {
+		mode = os.O_TRUNC
+	}
+
+	file, err := os.OpenFile(l.slotPath(slot), os.O_CREATE|os.O_WRONLY|mode, 0o600)
+	if err != nil {
+		return err
+	}
+
+	l.slots[slot] = l.savedPages
+	l.savedPages++
+	_, err = file.Write(commands)
+	return errors.Join(err, file.Close())
+}
+
+func (l *SnapshotLoader) slotPath(slot int) string {
+	return filepath.Join(l.tables.dir, "slot-"+strconv.Itoa(slot))
 }
 
 // SavePermanentPage keeps the commands of a PermanentPage for AddPermanentPages.
 func (l *SnapshotLoader) SavePermanentPage(first int64, commands []byte) error {
 	l.permanentPages = append(l.permanentPages, savedPage{first: first, start: l.pageFileBytes, bytes: len(commands)})
-	return l.writePage(commands)
-}
-
-func (l *SnapshotLoader) writePage(commands []byte) error {
 	l.pageFileBytes += int64(len(commands))
 	_, err := l.pageFile.Write(commands)
 	return err
@@ -181,66 +191,77 @@ func (l *SnapshotLoader) AddPermanentPages(ctx context.Context, want PermanentSu
 	return true, writeLatest(ctx, entries, l.tables)
 }
 
-// AddPages adds the given pages to the deduplication window, each in the given epoch. It reports false if one of these
-// pages was not saved, or is damaged.
-func (l *SnapshotLoader) AddPages(epochs map[PageID]int64) (intact bool, err error) {
-	missing := maps.Clone(epochs)
-	for _, saved := range l.pages {
-		epoch, isNeeded := missing[saved.id]
-		if !isNeeded {
-			continue
-		}
-
-		page := Page{Epoch: epoch}
-		if page.Commands, err = l.readPage(saved); err != nil {
+// AddPages adds the pages of the given slots to the deduplication window. epochs contains the epoch of each slot, which
+// must have been saved. AddPages reports false if a page is damaged.
+//
+// It sorts one epoch at a time, and deletes each file that it has read, so that the disk does not have to hold the
+// window twice.
+func (l *SnapshotLoader) AddPages(ctx context.Context, epochs map[int]int64) (intact bool, err error) {
+	slotsOf := map[int64][]int{}
+	for slot := range l.slots {
+		if epoch, isNeeded := epochs[slot]; isNeeded {
+			slotsOf[epoch] = append(slotsOf[epoch], slot)
+		} else if err := os.Remove(l.slotPath(slot)); err != nil {
 			return false, err
 		}
-
-		if intact, err := l.addPage(page); err != nil || !intact {
-			return false, err
-		}
-
-		delete(missing, saved.id)
 	}
 
-	return len(missing) == 0, nil
-}
-
-// addPage implements AddPages for one page.
-func (l *SnapshotLoader) addPage(page Page) (intact bool, err error) {
-	for commands := page.Commands; len(commands) > 0; {
-		key, value, rest, ok := cutPageEntry(commands)
-		if !ok {
-			return false, nil
+	for _, epoch := range slices.Sorted(maps.Keys(slotsOf)) {
+		if intact, err := l.addEpoch(ctx, epoch, slotsOf[epoch]); err != nil || !intact {
+			return false, err
 		}
-
-		l.key = appendAcceptedKey(l.key[:0], page.Epoch, key)
-		l.store.filter.add(key, page.Epoch)
-		if err := l.add(l.accepted, acceptedSortBytes, value); err != nil {
-			return true, err
-		}
-
-		commands = rest
 	}
 
 	return true, nil
 }
 
-// add adds an entry with the key l.key. If the sorter already holds maxBytes, its entries are first written to tables.
-func (l *SnapshotLoader) add(entries *sorter, maxBytes int, value []byte) error {
-	if len(entries.buf) >= maxBytes {
-		if err := l.flush(entries); err != nil {
+// addEpoch implements AddPages for one epoch.
+func (l *SnapshotLoader) addEpoch(ctx context.Context, epoch int64, slots []int) (intact bool, err error) {
+	// The keys are hashes, so separate runs would all overlap, and a lookup would have to search each of them.
+	entries := newSorter(l.tables.dir, streamSortBytes)
+	defer entries.close()
+
+	// A later entry replaces an earlier one with the same key.
+	slices.SortFunc(slots, func(a, b int) int { return cmp.Compare(l.slots[a], l.slots[b]) })
+	for _, slot := range slots {
+		commands, err := os.ReadFile(l.slotPath(slot))
+		if err := cmp.Or(err, os.Remove(l.slotPath(slot)), ctx.Err()); err != nil {
+			return false, err
+		}
+
+		for len(commands) > 0 {
+			key, value, rest, ok := cutPageEntry(commands)
+			if !ok {
+				return false, nil
+			}
+
+			commands = rest
+			l.store.filter.add(key, epoch)
+			l.key = appendAcceptedKey(l.key[:0], epoch, key)
+			if err := entries.add(l.key, value); err != nil {
+				return false, err
+			}
+		}
+	}
+
+	return true, writeLatest(ctx, entries, l.tables)
+}
+
+// add adds an entry of a stream with the key l.key. If the sorter is full, its entries are first written to tables.
+func (l *SnapshotLoader) add(value []byte) error {
+	if len(l.streams.buf) >= streamSortBytes {
+		if err := l.flush(); err != nil {
 			return err
 		}
 	}
 
-	return entries.add(l.key, value)
+	return l.streams.add(l.key, value)
 }
 
-// flush writes the entries of a sorter to tables, and empties the sorter.
-func (l *SnapshotLoader) flush(s *sorter) error {
-	err := s.eachLatest(func(key, value []byte) error { return l.tables.Set(key, value, nil) })
-	s.reset()
+// flush writes the entries of the streams to tables, and empties their sorter.
+func (l *SnapshotLoader) flush() error {
+	err := l.streams.eachLatest(func(key, value []byte) error { return l.tables.Set(key, value, nil) })
+	l.streams.reset()
 	return errors.Join(err, l.tables.cut())
 }
 
@@ -248,8 +269,7 @@ func (l *SnapshotLoader) flush(s *sorter) error {
 // round in the LastRound note.
 func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte) error {
 	err := errors.Join(
-		l.flush(l.streams),
-		l.flush(l.accepted),
+		l.flush(),
 		l.tables.Set([]byte{byte(LastRound)}, marker, nil),
 		l.tables.Set([]byte{byte(Unverified)}, nil, nil),
 	)

@@ -13,7 +13,7 @@ import (
 // replaces the old store. Streams with events after the marker are in the next round, even if a snapshot included these
 // events.
 func TestSnapshotLoader(t *testing.T) {
-	st := open(t, Window{Count: 1000, Age: time.Hour})
+	st := open(t, time.Hour)
 	cp := Checkpoint{NextEvent: 6, Round: 6}
 	if err := st.db.Set([]byte("hold"), []byte("x"), pebble.NoSync); err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func TestSnapshotLoader(t *testing.T) {
 		}
 
 		if s.cut {
-			if err := b.flush(b.streams); err != nil {
+			if err := b.flush(); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -27,12 +27,13 @@ type Pool struct {
 
 	cache    *pebble.Cache
 	throttle throttle
-	window   Window
+	window   time.Duration
 	log      pebbleLog
 }
 
-// NewPool returns a pool with a block cache of cacheBytes bytes. Close the pool after its stores.
-func NewPool(cacheBytes int64, window Window, log *slog.Logger) *Pool {
+// NewPool returns a pool with a block cache of cacheBytes bytes. The stores remember a command for at least the
+// duration window. Close the pool after its stores.
+func NewPool(cacheBytes int64, window time.Duration, log *slog.Logger) *Pool {
 	return &Pool{
 		FS:         vfs.Default,
 		OnDiskFull: func(error) {},
@@ -61,7 +62,7 @@ type Store struct {
 	disk   *fallbackFS
 	dir    string
 	opts   *pebble.Options
-	window Window
+	window time.Duration
 	// filter contains every command in the deduplication window.
 	filter *filter
 	// buf is a buffer for keys.
@@ -173,7 +174,7 @@ func (p *Pool) Open(dir string) (*Store, error) {
 		dir:    dir,
 		opts:   opts,
 		window: p.window,
-		filter: newFilter(p.window.Count),
+		filter: &filter{},
 	}, nil
 }
 

@@ -12,13 +12,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-func newPool(t *testing.T, window Window) *Pool {
+func newPool(t *testing.T, window time.Duration) *Pool {
 	p := NewPool(4<<20, window, slog.New(slog.DiscardHandler))
 	t.Cleanup(p.Close)
 	return p
 }
 
-func open(t *testing.T, window Window) *Store {
+func open(t *testing.T, window time.Duration) *Store {
 	t.Helper()
 	s, err := newPool(t, window).Open(t.TempDir())
 	if err != nil {
@@ -42,7 +42,7 @@ func headOf(s *Store, id event.StreamKey) (h Head, ok bool, err error) {
 
 // If the process is killed, only the changes of the last seconds have to be read again.
 func TestChangesReachTheDisk(t *testing.T) {
-	s := open(t, Window{Count: 100})
+	s := open(t, time.Hour)
 	b := s.NewBatch(Checkpoint{})
 	if err := errors.Join(b.Commit(), b.Close()); err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestChangesReachTheDisk(t *testing.T) {
 
 // Pebble's memtables do not use up the block cache.
 func TestWritingLeavesACache(t *testing.T) {
-	s := open(t, Window{Count: 100})
+	s := open(t, time.Hour)
 	flush := func() {
 		t.Helper()
 		if err := errors.Join(s.db.Set([]byte{kindCheckpoint}, []byte("1"), pebble.NoSync), s.db.Flush()); err != nil {

@@ -67,7 +67,7 @@ func TestBackgroundWorkPauses(t *testing.T) {
 }
 
 func TestPebblesWorkIsThrottled(t *testing.T) {
-	s := open(t, Window{})
+	s := open(t, time.Hour)
 	p := s.fs.throttle
 	paced := func() bool {
 		p.mu.Lock()
@@ -142,7 +142,7 @@ func (f watchedFile) Write(b []byte) (int, error) {
 // Close abandons a running compaction, because the next owner of the partition waits for the store.
 func TestCloseAbandonsACompaction(t *testing.T) {
 	dir := t.TempDir()
-	s, err := newPool(t, Window{}).Open(dir)
+	s, err := newPool(t, time.Hour).Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func TestCloseAbandonsACompaction(t *testing.T) {
 		t.Errorf("the compaction continued with %d writes, want 0", n)
 	}
 
-	if s, err = newPool(t, Window{}).Open(dir); err != nil {
+	if s, err = newPool(t, time.Hour).Open(dir); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = s.Close() }()

@@ -13,14 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Window is the size of the deduplication window. The window contains a command at least as long as it is among the
-// last Count commands and is younger than Age. In addition, the window contains all commands that are younger than
-// MinAge. It is divided into epochs: groups of consecutive commands that expire together.
-type Window struct {
-	Count       int64
-	Age, MinAge time.Duration
-}
-
 // Accepted is the entry of an accepted command in the deduplication window.
 type Accepted struct {
 	// Offset is the command's offset. Recorded is the time from which its age is counted, in nanoseconds since 1970.
@@ -42,8 +34,7 @@ type Accepted struct {
 type EntryKind byte
 
 const (
-	// AcceptedCommand is the ID of an accepted command. Only these entries count towards Window.Count, so that commands
-	// without an effect cannot shorten the window.
+	// AcceptedCommand is the ID of an accepted command.
 	AcceptedCommand EntryKind = iota
 	// RefusedSignature is the signature of a command that was refused.
 	RefusedSignature
@@ -186,17 +177,20 @@ func appendText(b []byte, s string) []byte {
 // ones.
 type CommandKey [16]byte
 
-// The window consists of epochs, and the oldest epoch is deleted as a whole. An epoch ends for one of two reasons:
-//
-//   - It contains a quarter of Window.Count commands, and a quarter of Window.MinAge has passed.
-//   - A quarter of Window.Age has passed.
-//
-// Of any seven epochs that have ended, at least four ended for the same reason, and four quarters cover the whole
-// limit. So keeping these seven and the current epoch ensures that no command is deleted too early.
-const (
-	windowEpochs   = 8
-	epochsPerLimit = 4
-)
+// The window consists of epochs: groups of consecutive entries that expire together. Only time ends an epoch, never its
+// size. The store keeps the current epoch and the seven before it, each of which has lasted at least a seventh of the
+// window. So an entry stays for the whole window, and under a steady load for at most a seventh longer.
+const windowEpochs = 8
+
+// epochLength returns the time after which an epoch ends, in nanoseconds. It is rounded up.
+func epochLength(window time.Duration) int64 {
+	const endedEpochs = windowEpochs - 1
+	return (int64(window) + endedEpochs - 1) / endedEpochs
+}
+
+// wrongClockGap is how far the time of an entry must be before the beginning of its epoch to show that the beginning
+// comes from a wrong clock.
+const wrongClockGap = 24 * time.Hour
 
 // ExpiredEpoch is an epoch that has left every window.
 const ExpiredEpoch = -windowEpochs
@@ -206,11 +200,8 @@ func Expired(epoch, currentEpoch int64) bool { return epoch <= currentEpoch-wind
 
 // Accepted looks up a command in the epochs of the window, the latest first.
 func (s *Store) Accepted(currentEpoch int64, key CommandKey) (accepted Accepted, ok bool, err error) {
-	if !s.filter.mayContain(key) {
-		return accepted, false, nil
-	}
-
-	for e := currentEpoch; e >= 0 && e > currentEpoch-windowEpochs; e-- {
+	first, last := s.filter.epochsOf(key)
+	for e := min(last, currentEpoch); e >= first && !Expired(e, currentEpoch); e-- {
 		s.buf = appendAcceptedKey(s.buf[:0], e, key)
 		ok, err = s.get(s.buf, func(b []byte) error {
 			accepted, err = parseAccepted(b)
@@ -224,27 +215,23 @@ func (s *Store) Accepted(currentEpoch int64, key CommandKey) (accepted Accepted,
 	return accepted, ok, err
 }
 
-// assignEpoch returns the epoch for the next entry of the window, and counts the entry if it is a command. If the
-// current epoch has ended, it begins a new epoch. The caller must then call expire.
-func (c *Checkpoint) assignEpoch(window Window, entry *Accepted) int64 {
-	decidedAt := entry.Recorded
-	if c.EpochCount == 0 && c.EpochBegan == 0 {
-		c.EpochBegan = decidedAt
-	}
-
-	age := decidedAt - c.EpochBegan
-	full := c.EpochCount >= max(1, window.Count/epochsPerLimit) && age >= int64(window.MinAge)/epochsPerLimit
-	old := age >= int64(window.Age)/epochsPerLimit
-	if full || old {
+// assignEpoch returns the epoch for the next entry of the window, and counts the entry. If the current epoch has ended,
+// it begins a new epoch. The caller must then call expire.
+func (c *Checkpoint) assignEpoch(window time.Duration, entry *Accepted) int64 {
+	age := entry.Recorded - c.EpochBegan
+	switch {
+	case c.EpochCount == 0 && c.EpochBegan == 0:
+		c.EpochBegan = entry.Recorded
+	case age < -int64(wrongClockGap):
+		// The window would otherwise grow until the wrong time is reached.
+		c.EpochBegan = entry.Recorded
+	case age >= epochLength(window):
 		c.Epoch++
 		c.EpochCount = 0
-		c.EpochBegan = decidedAt
+		c.EpochBegan = entry.Recorded
 	}
 
-	if entry.Kind == AcceptedCommand {
-		c.EpochCount++
-	}
-
+	c.EpochCount++
 	return c.Epoch
 }
 
@@ -267,23 +254,26 @@ type Page struct {
 const (
 	// pageBytes is the approximate size of a page.
 	pageBytes = 512 << 10
-	// pageScan is how many of the window's commands are looked at for one page.
+	// pageScan is how many of the window's commands one call of FillPage looks at.
 	pageScan = 20_000
 )
 
 // EpochStart is the position in the window at which an epoch begins.
 func EpochStart(epoch int64) Cursor { return appendEpoch(nil, epoch) }
 
-// Page returns the next page of the commands whose offset is at least minOffset. The page may be empty. next is the
-// position at which to continue, or nil at the end of the window.
-func (s *Store) Page(from Cursor, minOffset int64) (page Page, next Cursor, err error) {
+// FillPage adds the next commands whose offset is at least minOffset to a page. next is the position at which to
+// continue, or nil at the end of the window. isComplete is false if the next call can add more commands to the page. A
+// complete page may be empty.
+func (s *Store) FillPage(page *Page, from Cursor, minOffset int64) (next Cursor, isComplete bool, err error) {
 	seen := 0
+	isComplete = true
 	err = s.scan(from, []byte{kindAccepted + 1}, func(key, value []byte) bool {
 		epoch := epochIn(key)
 		seen++
-		endsPage := len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch
-		if seen > pageScan || (len(page.Commands) > 0 && endsPage) {
+		fits := len(page.Commands) == 0 || (epoch == page.Epoch && len(page.Commands)+len(value) <= pageBytes)
+		if seen > pageScan || !fits {
 			next = bytes.Clone(key)
+			isComplete = !fits
 			return false
 		}
 
@@ -298,7 +288,7 @@ func (s *Store) Page(from Cursor, minOffset int64) (page Page, next Cursor, err 
 
 		return true
 	})
-	return page, next, err
+	return next, isComplete, err
 }
 
 // appendPageEntry appends a command to the commands of a page.

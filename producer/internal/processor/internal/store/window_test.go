@@ -2,9 +2,13 @@ package store
 
 import (
 	"crypto/sha256"
+	"errors"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func keyOf(name string) CommandKey {
@@ -12,95 +16,85 @@ func keyOf(name string) CommandKey {
 	return CommandKey(sum[:])
 }
 
-// The window keeps at least the required number of commands, and not many more, by count and by age.
+// rememberAt adds a command to the window.
+func rememberAt(t *testing.T, s *Store, cp *Checkpoint, name string, at time.Time) {
+	t.Helper()
+	b := s.NewBatch(*cp)
+	b.Remember(keyOf(name), &Accepted{Recorded: at.UnixNano(), Types: []string{"a", "b"}, Version: 7})
+	require.NoError(t, errors.Join(b.Commit(), b.Close()))
+	*cp = b.Checkpoint
+}
+
+func isRemembered(t *testing.T, s *Store, cp *Checkpoint, name string) bool {
+	t.Helper()
+	accepted, ok, err := s.Accepted(cp.Epoch, keyOf(name))
+	require.NoError(t, err)
+	if ok {
+		require.Len(t, accepted.Refs(), 2)
+		require.EqualValues(t, 6, accepted.Refs()[0].Version)
+	}
+
+	return ok
+}
+
+// At every moment, the store has the commands of the whole window, and at most those of one more epoch.
 func TestWindowBounds(t *testing.T) {
-	key := func(i int) CommandKey { return keyOf(strconv.Itoa(i)) }
-	for name, c := range map[string]struct {
-		window Window
-		step   time.Duration
-	}{
-		"by count": {Window{Count: 100, Age: 24 * time.Hour}, time.Millisecond},
-		"by age":   {Window{Count: 1_000_000, Age: 100 * time.Minute}, time.Minute},
-		"by the time for which signatures are valid": {
-			Window{MinAge: 100 * time.Second, Count: 10, Age: 24 * time.Hour},
-			time.Second,
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := open(t, c.window)
-			var cp Checkpoint
-			for i := range 1000 {
-				b := s.NewBatch(cp)
-				k := Accepted{
-					Offset:    int64(i),
-					Recorded:  int64(i+1) * int64(c.step),
-					Types:     []string{"a", "b"},
-					Version:   7,
-					Digest:    Digest{1},
-					HasDigest: true,
-				}
-				b.Remember(key(i), &k)
-				if err := b.Commit(); err != nil {
-					t.Fatal(err)
-				}
+	const windowMinutes, epochMinutes, total = 140, 20, 1000
+	s := open(t, windowMinutes*time.Minute)
+	begin := time.Now()
+	var cp Checkpoint
+	for i := range total {
+		rememberAt(t, s, &cp, strconv.Itoa(i), begin.Add(time.Duration(i)*time.Minute))
+		require.True(t, isRemembered(t, s, &cp, strconv.Itoa(max(0, i-windowMinutes))), "minute %d", i)
+		require.False(t, isRemembered(t, s, &cp, strconv.Itoa(i-windowMinutes-epochMinutes)), "minute %d", i)
+	}
 
-				cp = b.Checkpoint
-			}
+	found, stored := 0, 0
+	for i := range total {
+		if isRemembered(t, s, &cp, strconv.Itoa(i)) {
+			found++
+		}
+	}
 
-			found := 0
-			for i := range 1000 {
-				k, ok, err := s.Accepted(cp.Epoch, key(i))
-				switch {
-				case err != nil:
-					t.Fatal(err)
-				case ok && (k.Offset != int64(i) || len(k.Refs()) != 2 || k.Refs()[0].Version != 6):
-					t.Fatalf("got %+v, want offset %d and the versions 6 and 7", k, i)
-				case ok:
-					found++
-				case i >= 900:
-					t.Fatalf("command %d has left the window", i)
-				}
-			}
+	require.NoError(t, s.scan([]byte{kindAccepted}, []byte{kindAccepted + 1}, func(_, _ []byte) bool {
+		stored++
+		return true
+	}))
+	assert.Equal(t, found, stored, "expired commands must be deleted")
+}
 
-			if found > 200 {
-				t.Errorf("%d commands are in a window of 100", found)
-			}
-
-			stored := 0
-			if err := s.scan([]byte{kindAccepted}, []byte{kindAccepted + 1}, func(_, _ []byte) bool {
-				stored++
-				return true
-			}); err != nil || stored != found {
-				t.Errorf("%d stored, %d found, %v", stored, found, err)
-			}
-		})
+func TestAWrongTimeDoesNotKeepTheWindowFromEnding(t *testing.T) {
+	s := open(t, 7*time.Hour)
+	begin := time.Now()
+	var cp Checkpoint
+	rememberAt(t, s, &cp, "first", begin)
+	rememberAt(t, s, &cp, "wrong", begin.AddDate(1, 0, 0))
+	for hour := range 9 {
+		rememberAt(t, s, &cp, strconv.Itoa(hour), begin.Add(time.Duration(hour)*time.Hour))
+		assert.Equal(t, hour < 7, isRemembered(t, s, &cp, "first"), "hour %d", hour)
 	}
 }
 
-// If some epochs end by count and others by age, no command is dropped that is within both limits.
-func TestWindowOfMixedEpochs(t *testing.T) {
-	s := open(t, Window{Count: 1000, Age: 24 * time.Hour})
-	b := s.NewBatch(Checkpoint{})
-	put := func(name string, at time.Time) {
-		b.Remember(keyOf(name), &Accepted{Recorded: at.UnixNano()})
-	}
-	begin := time.Now()
-	for i := range 250 {
-		put("a"+strconv.Itoa(i), begin)
-	}
+// Separately sorted parts of an epoch would all overlap, so that lookups would be slow, and Pebble would stop writes.
+func TestALargeEpochIsLoadedIntoTablesThatDoNotOverlap(t *testing.T) {
+	const commands = 500_000
+	s := open(t, time.Hour)
+	loader, err := s.NewSnapshotLoader()
+	require.NoError(t, err)
+	defer func() { assert.NoError(t, loader.Close()) }()
 
-	for i := range 500 {
-		put("b"+strconv.Itoa(i), begin.Add(time.Minute))
-	}
+	epochs := map[int]int64{}
+	saveEpoch(t, loader, epochs, 0, 0, commands)
+	intact, err := loader.AddPages(t.Context(), epochs)
+	require.NoError(t, err)
+	require.True(t, intact)
+	require.NoError(t, loader.Load(t.Context(), Checkpoint{}, nil))
 
-	put("c", begin.Add(2*time.Minute))
-	put("d", begin.Add(6*time.Hour+10*time.Minute))
-	put("e", begin.Add(12*time.Hour+20*time.Minute))
-	if err := b.Commit(); err != nil {
-		t.Fatal(err)
-	}
-
-	if _, ok, err := s.Accepted(b.Checkpoint.Epoch, keyOf("a249")); !ok || err != nil {
-		t.Fatal("the command is forgotten after only 503 commands and 12 hours", err)
+	assert.Equal(t, 1, s.db.Metrics().ReadAmp())
+	for number := int64(0); number < commands; number += 997 {
+		accepted, ok, err := s.Accepted(0, numberedKey(number))
+		require.NoError(t, err)
+		require.True(t, ok)
+		require.Equal(t, typicalEntry(number, 0).Offset, accepted.Offset)
 	}
 }
