@@ -107,9 +107,9 @@ type Config struct {
 	// Replication is the number of replicas of each partition of a new topic, or -1 for the brokers' default. The
 	// default is 3, or 1 with the embedded Kafka.
 	Replication int `key:"replication"`
-	// CommandRetention is how long new topics keep commands and outcomes: at least 24 h, or negative for no limit. The
-	// default is 30 days, or no limit with the embedded Kafka. Aggregates with personal fields have at most 7 days.
-	// Events are always kept.
+	// CommandRetention is how long new topics keep commands and outcomes: at least 24 h and Processor.DedupAge, or
+	// negative for no limit. The default is 30 days, or no limit with the embedded Kafka. Aggregates with personal
+	// fields have at most 7 days. Events are always kept.
 	CommandRetention time.Duration `key:"command_retention"`
 	// RejectionRetention is how long the history keeps the outcomes of commands that appended no events, such as
 	// rejections and denials: at least 24 h and Processor.DedupAge, or negative for no limit. The default is 90 days,

@@ -62,13 +62,16 @@ func (s *Settings) check(errs *problems) {
 		errs.add("replication is 0: it must be -1 (the brokers' default) or at least 1")
 	}
 
+	// A store that is rebuilt from the log needs the outcomes of the deduplication window, because they are the only
+	// record of the commands that were accepted without events.
 	const minRetention = 24 * time.Hour
-	if retention := s.Topology.CommandRetention; retention >= 0 && retention < minRetention {
-		errs.add("command_retention is %v: it must be at least 24h, or negative for no limit", retention)
+	least := max(minRetention, s.Processor.DedupAge)
+	if retention := s.Topology.CommandRetention; retention >= 0 && retention < least {
+		errs.add("command_retention is %v: it must be at least 24h and processor.dedup_age, or negative for no limit",
+			retention)
 	}
 
 	// A caller who may still repeat a command must also be able to look up its outcome.
-	least := max(minRetention, s.Processor.DedupAge)
 	if retention := s.History.RejectionRetention; retention >= 0 && retention < least {
 		errs.add("history.rejection_retention is %v: it must be at least 24h and processor.dedup_age, or negative "+
 			"for no limit", retention)

@@ -269,6 +269,10 @@ func TestErrors(t *testing.T) {
 			Input{Flags: map[string]string{"history-rejection-retention": "0s"}},
 			[]string{"history.rejection_retention is 0s: it must be at least 24h"},
 		},
+		"outcomes expire within the deduplication window": {
+			Input{Flags: map[string]string{"command-retention": "48h", "processor-dedup-age": "72h"}},
+			[]string{"command_retention is 48h0m0s", "processor.dedup_age"},
+		},
 		"rejections expire within the deduplication window": {
 			Input{Flags: map[string]string{"history-rejection-retention": "48h", "processor-dedup-age": "72h"}},
 			[]string{"history.rejection_retention is 48h0m0s", "processor.dedup_age"},

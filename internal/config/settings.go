@@ -121,7 +121,7 @@ type Topology struct {
 	Partitions       int            `key:"partitions" default:"2" min:"1" max:"10000" help:"Number of partitions of a new log, which is the five topics of an aggregate type or boundary. Built-in aggregate types and boundaries with neither tenants nor a partition key get one partition."`
 	LogPartitions    map[string]int `key:"log_partitions" min:"1" max:"10000" help:"Numbers of partitions of single logs, such as order=12,customer=4. They override the setting partitions."`
 	Replication      int            `key:"replication" default:"3" dev:"1" min:"-1" max:"10" help:"Number of replicas of each partition; -1 for the brokers' default."`
-	CommandRetention time.Duration  `key:"command_retention" default:"720h" dev:"-1s" help:"How long commands and outcomes are kept, at least 24h; negative for no limit. Events are always kept."`
+	CommandRetention time.Duration  `key:"command_retention" default:"720h" dev:"-1s" help:"How long commands and outcomes are kept, at least 24h and processor.dedup_age; negative for no limit. Events are always kept."`
 }
 
 // Schemas configures a schema registry.
