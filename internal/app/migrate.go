@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
 )
 
 // Migrate prepares the servers for a deployment of the program, while another release may still be running. It applies
@@ -58,7 +59,16 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 		return err
 	}
 
+	const decides = false
+	history := deployment.SchemaHistory(env.Client, env.Settings)
 	if !skipsTopics {
+		// The topics' settings depend on the schemas. A release without the marks of personal data would extend the
+		// retention of clear text, even though it is refused.
+		checkSchemas := func() (evolution.Result, error) { return history.Check(ctx, a.program.Described(decides)) }
+		if _, err := retry(ctx, env, checkSchemas); err != nil {
+			return err
+		}
+
 		if err := retryStep(ctx, env, func() error { return a.applyTopology(ctx, env) }); err != nil {
 			return err
 		}
@@ -74,8 +84,6 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 	}
 
 	// This check comes before any version is requested, so that a rollback that cannot work changes nothing.
-	const decides = false
-	history := deployment.SchemaHistory(env.Client, env.Settings)
 	checkReadable := func() error { return history.CheckReadable(ctx, a.program.Described(decides), features.vault) }
 	if err := retryStep(ctx, env, checkReadable); err != nil {
 		return err
