@@ -130,6 +130,18 @@ func TestDigestsDependOnNoPersonalData(t *testing.T) {
 	requireRefusal(t, s.migrate(storesNames), "revenue.name")
 }
 
+func TestABrokenHandlerForErasuresIsRefusedBeforeTheFirstErasure(t *testing.T) {
+	erasing := func(statement string) release {
+		return release{columns: `, name text`, onForgotten: statement, onBooked: `INSERT INTO revenue
+			VALUES ($1, $2, true, upper($3))`}
+	}
+	s := newSystem(t)
+	s.serve(erasing(`UPDATE revenue SET name = NULL WHERE $1 <> ''`))
+
+	requireRefusal(t, s.migrate(erasing("")), "revenue.name after an erasure, which leaves personal data there")
+	require.NoError(t, s.migrate(erasing(`DELETE FROM revenue WHERE $1 <> ''`)))
+}
+
 func TestTenantsAndBoundariesAreCompared(t *testing.T) {
 	inTenants := func(r release) release {
 		r.more = []cqrsflow.Part{cqrsflow.Tenants()}

@@ -36,6 +36,8 @@ type release struct {
 	onBooked string
 	// onAnonymized is the statement of a further handler. Its argument is the stream.
 	onAnonymized string
+	// onForgotten is the statement for an erasure. Its argument is the subject.
+	onForgotten string
 	// usesApply makes the projection run the same handlers in Spec.Apply.
 	usesApply bool
 
@@ -111,7 +113,11 @@ func (r release) revenue() projection.Spec {
 
 	spec := projection.Spec{Name: "revenue", SchemaVersion: cmp.Or(r.schemaVersion, 1), Migrations: files}
 	spec.On = []projection.Handler{
-		projection.On(func(*pgx.Batch, *event.Recorded, *decider.Forgotten) {}),
+		projection.On(func(q *pgx.Batch, _ *event.Recorded, forgotten *decider.Forgotten) {
+			if r.onForgotten != "" {
+				q.Queue(r.onForgotten, forgotten.Subject)
+			}
+		}),
 		projection.On(func(q *pgx.Batch, e *event.Recorded, booked *hotelv1.Booked) {
 			q.Queue(cmp.Or(r.onBooked, insertRevenue), string(e.Stream), booked.PriceCents, booked.Contact.GetName())
 		}),

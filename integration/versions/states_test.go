@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -257,6 +258,31 @@ func TestMigrateNoticesThatSettingsHaveChangedTheResults(t *testing.T) {
 	changed := release{executable: "same", owner: narrowOwner, onBooked: insertDouble}
 	requireRefusal(t, s.migrate(changed), raiseListVersion, raiseSchemaVersion)
 	require.NoError(t, s.migrate(release{executable: "same"}))
+}
+
+func TestAReleaseWithIncompatibleSchemasChangesNoTopic(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{})
+
+	withoutPersonalData := decider.New[*hotelv1.Commented]("booking",
+		decider.Handle(func(decider.CommandInfo, *hotelv1.Commented, *hotelv1.Anonymize) (decider.Events, error) {
+			return decider.Events{&hotelv1.Anonymized{}}, nil
+		}),
+		decider.Ignore[*hotelv1.Anonymized]())
+	err := s.migrate(release{only: []cqrsflow.Part{cqrsflow.Aggregate(withoutPersonalData)}})
+	requireRefusal(t, err, "would misread")
+
+	client, err := kgo.NewClient(s.config.Kafka...)
+	require.NoError(t, err)
+	defer client.Close()
+	described, err := kadm.NewClient(client).DescribeTopicConfigs(t.Context(), "cqrsflow.booking.commands")
+	require.NoError(t, err)
+	settings := map[string]string{}
+	for _, setting := range described[0].Configs {
+		settings[setting.Key] = setting.MaybeValue()
+	}
+
+	assert.Equal(t, fmt.Sprint(topology.MaxPersonalRetention.Milliseconds()), settings["retention.ms"])
 }
 
 func TestAReleaseWhoseCheckCannotRunStarts(t *testing.T) {

@@ -54,7 +54,12 @@ func (s scratch) compute(ctx context.Context, streams []*stream) (output, error)
 		return nil, err
 	}
 
-	return readTables(ctx, tx)
+	out, err := readTables(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+
+	return out, s.addRemainders(ctx, tx, streams, out)
 }
 
 var (
