@@ -116,6 +116,7 @@ func (r *run) restoreIncrement(s step, chosen increment) {
 		f.undone[len(f.undone)-1].to = time.Now()
 		f.databaseLost = false
 	})
+	r.watchFirstFill(s)
 }
 
 // interruptRestore kills a restore at about the time at which it writes. It reports whether the restore was faster.

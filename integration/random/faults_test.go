@@ -85,12 +85,13 @@ func (r *run) failOver(s step) {
 	r.must(r.database.replaceWithStandby(r.ctx))
 }
 
-func (r *run) loseDatabase(step) {
+func (r *run) loseDatabase(s step) {
 	r.replacing.Lock()
 	defer r.replacing.Unlock()
 	defer r.noteReplacement()()
 	r.journal.record(func(f *facts) { f.databaseLost = true })
 	r.must(r.database.replaceWithEmpty(r.ctx))
+	r.watchFirstFill(s)
 }
 
 // noteReplacement records that the database is being replaced, until done is called. It needs r.replacing.

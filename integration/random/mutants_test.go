@@ -148,6 +148,25 @@ var mutants = []mutant{
 		}},
 	},
 	{
+		name: "a read model responds during its first fill",
+		laws: []law{lawRows},
+		edits: []edit{{
+			file: "query/internal/service/wait.go",
+			old:  "return s.cfg.IsFilling != nil &&",
+			new:  "return !MUTANT && s.cfg.IsFilling != nil &&",
+		}},
+		needs: func(p plan) bool { return p.has("lose-database") },
+	},
+	{
+		name: "a query succeeds although its write is a dead letter",
+		laws: []law{lawRows},
+		edits: []edit{{
+			file: "query/internal/service/dead_letters.go",
+			old:  "|| len(positions) == 0 {",
+			new:  "|| len(positions) == 0 || MUTANT {",
+		}},
+	},
+	{
 		name: "a receipt does not wait for a subscriber with personal data",
 		laws: []law{lawReceipts},
 		edits: []edit{{

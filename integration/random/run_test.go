@@ -50,6 +50,8 @@ type run struct {
 	erasing chan struct{}
 	// customerSteps counts the steps that startCustomers has added to the plan.
 	customerSteps atomic.Int32
+	// firstTearAt is when the first step that tears transactions has begun, or nil.
+	firstTearAt atomic.Pointer[time.Time]
 	// forgeriesLeftAt is when the operator first found nothing but forged dead letters, or zero.
 	forgeriesLeftAt time.Time
 }
@@ -129,7 +131,11 @@ func (r *run) performAll(p plan) error {
 		return err
 	}
 
-	return r.failOneEvent(p)
+	if err := r.failOneEvent(p); err != nil {
+		return err
+	}
+
+	return r.failOneEntry(p)
 }
 
 func (r *run) perform(a action, s step) {

@@ -18,6 +18,7 @@ import (
 // tearTransactions makes Kafka abort parts of a few transactions, under load. Later ones are often the repairs of
 // earlier ones. In half of the steps, the process is killed before it can notice the last tear.
 func (r *run) tearTransactions(s step) {
+	r.firstTearAt.CompareAndSwap(nil, new(time.Now()))
 	r.aiming.Lock()
 	defer r.aiming.Unlock()
 	defer r.startLoad(s)()

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"embed"
+	"os"
 
 	"github.com/jackc/pgx/v5"
 
@@ -21,6 +22,10 @@ var migrations embed.FS
 func statements() projection.Spec {
 	schemaVersion := version(bank.SchemaVersionEnv)
 	insert := func(q *pgx.Batch, e *event.Recorded, ref string, amount int32, person *bankv1.Person) {
+		if _, err := os.Stat(bank.StatementFile(os.Getenv(bank.DefectsEnv), e.Tenant, string(e.Stream))); err == nil {
+			q.Queue(`SELECT 1 / 0`)
+		}
+
 		q.Queue(`INSERT INTO statements (account, version, ref, amount, person, name, schema_version)
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`,
 			e.Stream, e.Version, ref, amount, person.GetId(), person.GetName(), schemaVersion)

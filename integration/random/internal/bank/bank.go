@@ -69,6 +69,11 @@ func EndpointFile(dir, tenant, account string) string {
 	return DefectFile(dir, tenant, account) + ".endpoint"
 }
 
+// StatementFile returns the path of a file. While the file exists, the statements dead-letter the account's entries.
+func StatementFile(dir, tenant, account string) string {
+	return DefectFile(dir, tenant, account) + ".statement"
+}
+
 // Hang is a content of an EndpointFile.
 const Hang = "hang"
 
