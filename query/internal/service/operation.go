@@ -176,7 +176,7 @@ func (o Operation) runOnce(ctx context.Context, pool pg.DB, r *query.Request) (r
 	}
 
 	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
-		response, err = o.handleIn(ctx, tx, r)
+		response, err = o.handleIn(ctx, tx, pool.Names, r)
 		if err != nil && ctx.Err() != nil { // readstore.StoreError takes the context's own error for one of the pool.
 			return fmt.Errorf("handler: %w", err)
 		}
@@ -188,8 +188,10 @@ func (o Operation) runOnce(ctx context.Context, pool pg.DB, r *query.Request) (r
 
 // handleIn calls the handler in a transaction. It fails if a statement can read the rows of other users or tenants,
 // or reads a read model that is being filled.
-func (o Operation) handleIn(ctx context.Context, tx pgx.Tx, r *query.Request) (any, error) {
-	limits := restriction{hasTenant: r.Tenant != "", views: o.Views, fillingViews: o.fillingViews()}
+func (o Operation) handleIn(ctx context.Context, tx pgx.Tx, schemas pg.Names, r *query.Request) (any, error) {
+	limits := restriction{
+		hasTenant: r.Tenant != "", model: o.Model, views: o.Views, fillingViews: o.fillingViews(), schemas: schemas,
+	}
 	if r.Scope != "true" {
 		limits.scope = r.Scope
 	}

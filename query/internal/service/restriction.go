@@ -1,9 +1,13 @@
 package service
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
 // restriction says which rows the statements of a custom query must leave out. Its check finds the mistakes of the
@@ -13,10 +17,14 @@ type restriction struct {
 	scope string
 	// hasTenant is true if the query runs in a tenant.
 	hasTenant bool
+	// model is Operation.Model.
+	model string
 	// views is Operation.Views. A view with any name can show a table of all tenants.
 	views map[string]View
 	// fillingViews are the views of the read models that are being filled for the first time.
 	fillingViews []string
+	// schemas are the names of the system's schemas.
+	schemas pg.Names
 }
 
 // hidesRows reports whether there are rows that the caller may not see.
@@ -25,51 +33,48 @@ func (r restriction) hidesRows() bool { return r.scope != "" || r.hasTenant }
 // allTenantsPrefix begins the names of the tables and views that have the rows of all tenants.
 const allTenantsPrefix = "all_"
 
+var (
+	// changesCaller matches a statement that sets the tenant or the user, on which the views and the scope rely.
+	changesCaller = regexp.MustCompile(`(?i)\b(set\s+(local\s+|session\s+)?"?|set_config\s*\(\s*')cqrsflow\.`)
+	// internalSchema matches what follows the prefix in the schemas with the tables behind the views.
+	internalSchema = regexp.MustCompile(`^(meta|accounts|\w+_v\d+)$`)
+)
+
 // check returns an error if a statement can read rows that the caller may not see. That error has no category, because
 // it is a bug of the application. The error for a view that is being filled wraps query.ErrBehind.
 func (r restriction) check(sql string) error {
-	selects := parseSelects(sql, r.scope)
-	for _, selection := range selects {
-		for _, table := range selection.tables() {
-			hasAllTenants := strings.HasPrefix(table, allTenantsPrefix) ||
-				strings.HasPrefix(r.views[table].Table, allTenantsPrefix)
-			if r.hasTenant && hasAllTenants {
-				return fmt.Errorf("the caller has a tenant, but a statement reads %s, with the rows of all tenants",
-					table)
-			}
-			if slices.Contains(r.fillingViews, table) {
-				return fillingError(r.views[table].Model)
-			}
+	reads := readsOf(sql, r.scope, func(name string) bool { return r.views[name].Model == r.model })
+	for _, table := range reads.tables {
+		if err := r.checkTable(table); err != nil {
+			return err
+		}
+		if slices.Contains(r.fillingViews, table.name) {
+			return fillingError(r.views[table.name].Model)
 		}
 	}
 
-	if r.scope == "" {
-		return nil
+	if r.hidesRows() && changesCaller.MatchString(sql) {
+		return errors.New("the caller may see only some rows, but a statement changes the tenant or the user")
+	}
+	if r.scope != "" && len(reads.untied) > 0 {
+		return fmt.Errorf("the caller may see only some rows, but a statement reads %s without Request.Scope; add it "+
+			"to the WHERE clause with AND, and join other views by the columns of these rows", reads.untied[0])
 	}
 
-	return checkScope(selects)
+	return nil
 }
 
-// checkScope verifies that the scope restricts a statement that reads tables. The table to which the scope applies must
-// be restricted wherever the statement reads it, for example in both halves of a UNION. The statement may look up rows
-// of other tables, because the scope has no condition for them.
-func checkScope(selects []sqlNodes) error {
-	var scoped, unscoped []string
-	for _, selection := range selects {
-		tables := selection.tables()
-		if !selection.isScopedSelect() {
-			unscoped = append(unscoped, tables...)
-		} else if len(tables) > 0 {
-			scoped = append(scoped, tables[0])
-		}
+func (r restriction) checkTable(table sqlTable) error {
+	suffix, hasPrefix := strings.CutPrefix(table.schema, r.schemas.Of(""))
+	if r.hidesRows() && hasPrefix && internalSchema.MatchString(suffix) {
+		return fmt.Errorf("the caller may see only some rows, but a statement reads %s.%s instead of a view in %s",
+			table.schema, table.name, r.schemas.Views())
 	}
 
-	isAnyScoped := slices.ContainsFunc(selects, sqlNodes.isScopedSelect)
-	for _, table := range unscoped {
-		if !isAnyScoped || slices.Contains(scoped, table) {
-			return fmt.Errorf("the caller may see only some rows, but a statement reads %s without Request.Scope; "+
-				"add it to the WHERE clause with AND, and put any OR in parentheses", table)
-		}
+	hasAllTenants := strings.HasPrefix(table.name, allTenantsPrefix) ||
+		strings.HasPrefix(r.views[table.name].Table, allTenantsPrefix)
+	if r.hasTenant && hasAllTenants {
+		return fmt.Errorf("the caller has a tenant, but a statement reads %s, with the rows of all tenants", table.name)
 	}
 
 	return nil
