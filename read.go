@@ -134,7 +134,8 @@ func facetsOf(found map[string][]readstore.Facet) map[string][]query.Facet {
 
 // Tenants returns the tenants that have streams in the aggregate's [List], sorted. A job for all tenants passes each of
 // them to [principal.WithTenant]. If the streams belong to no tenants, the only tenant is "". Tenants reads the whole
-// list, so it is not meant for requests. Only a service that may read all streams of all tenants may call it.
+// list, so it is not meant for requests. Only a service that may read all streams of all tenants may call it. Like
+// other reads, it waits for the list's first fill, and then fails with [query.ErrBehind].
 func (r Reader[S]) Tenants(ctx context.Context) ([]string, error) {
 	typ, err := aggregates.TypeOf(r.aggregate)
 	if err != nil {

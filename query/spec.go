@@ -14,8 +14,8 @@ import (
 type Spec[T any] struct {
 	// Path is the path of the request, such as "/v1/open-tickets" or "/v1/open-tickets/{customer}".
 	Path string
-	// Model is the name of the read model that the query reads. A request with Cqrs-After waits for this read model.
-	// Policies permit the query with the action "<model>.read".
+	// Model is the name of the read model that the query reads. A request with Cqrs-After waits for this read model,
+	// and for the others whose views the statements read. Policies permit the query with the action "<model>.read".
 	Model string
 	// Relations lets callers run the query if they may see only the rows to which they are related (see
 	// decider.Relation). It maps the name of a relation to the SQL condition that the caller is in this relation. In a
@@ -40,8 +40,8 @@ type Spec[T any] struct {
 	Summary string
 	// Params maps the name of each permitted query parameter to a sentence that describes the parameter.
 	Params map[string]string
-	// Handle runs the query. It may be called concurrently. For a live query, it is called again when the read model
-	// has changed.
+	// Handle runs the query. It may be called concurrently. It is called again if it has joined a read model that was
+	// behind, and for a live query when the read model has changed.
 	//
 	// The category of an error determines the HTTP status:
 	//

@@ -43,10 +43,14 @@ var countPlaced = query.Spec[int]{
 	},
 }
 
+// countJoined belongs to a read model without dead letters.
+var countJoined = query.Spec[int]{Path: "/v1/joined", Model: "orders", Handle: countPlaced.Handle}
+
 func TestAQueryAfterADeadLetteredWriteFails(t *testing.T) {
 	t.Parallel()
 	app := run(t, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List()), projection.Part(placedOrders),
-		cqrsflow.Query(countPlaced), cqrsflow.Policies(`@id("all") permit (principal, action, resource);`))
+		cqrsflow.Query(countPlaced), cqrsflow.Query(countJoined),
+		cqrsflow.Policies(`@id("all") permit (principal, action, resource);`))
 	require.NoError(t, app.Ready(t.Context()))
 	serve := func(method, path, body, header, value string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, path, strings.NewReader(body))
@@ -78,6 +82,7 @@ func TestAQueryAfterADeadLetteredWriteFails(t *testing.T) {
 	assert.Equal(t, http.StatusServiceUnavailable, refused.Code)
 	assert.Contains(t, refused.Body.String(), "projection_behind")
 	assert.Equal(t, http.StatusOK, readAfter("/v1/orders/bad", bad).Code, "another read model")
+	assert.Equal(t, http.StatusServiceUnavailable, readAfter("/v1/joined", bad).Code, "a join")
 
 	for _, write := range append(others, place("e"), place("f"), place("g"), place("h")) {
 		count := readAfter("/v1/placed", write)

@@ -114,7 +114,7 @@ func (a *App) beginRead(ctx context.Context) (*System, context.Context, error) {
 
 // Tenants returns the tenants that have rows in the list of an aggregate type. The principal in ctx must be a service
 // that may choose its tenant, and may read all rows.
-func (a *App) Tenants(ctx context.Context, aggregate string) ([]string, error) {
+func (a *App) Tenants(ctx context.Context, aggregate string) (_ []string, err error) {
 	system, ctx, err := a.beginRead(ctx)
 	if err != nil {
 		return nil, err
@@ -141,5 +141,12 @@ func (a *App) Tenants(ctx context.Context, aggregate string) ([]string, error) {
 		return nil, err
 	}
 
-	return readstore.NewStates(pool, lists[i]).Tenants(ctx)
+	states := readstore.NewStates(pool, lists[i])
+	ctx, read, err := service.BeginRead(ctx, reads.Request{}, states.Model())
+	if err != nil {
+		return nil, err
+	}
+	defer read.End(&err)
+
+	return states.Tenants(ctx)
 }

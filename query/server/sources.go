@@ -40,6 +40,7 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 		LiveRuns:    connections / liveShareDivisor,
 		Guard:       waiter.Guard,
 		IsFilling:   waiter.IsFilling,
+		IsRefilling: waiter.IsRefilling,
 		Gaps:        waiter.Gaps,
 		Connections: connections,
 		HasLogin:    c.HasLogin,
@@ -66,7 +67,6 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 	}
 
 	for _, custom := range c.Queries {
-		custom.IsFilling = waiter.IsFilling
 		sources.CustomQueries = append(sources.CustomQueries, custom.bind(c.Pool, indexes[custom.Model]))
 	}
 

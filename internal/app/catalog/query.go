@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
@@ -76,6 +77,9 @@ func (r *resolver) addQuery(entry Entry) error {
 	resolved.Views = map[string]queryserver.View{}
 	for _, projection := range r.catalog.ReadModels() {
 		resolved.SchemaVersions[projection.Model.Name()] = projection.Model.SchemaVersion()
+	}
+
+	for _, projection := range append(r.catalog.ReadModels(), consumerserver.HistoryProjection()) {
 		for name, table := range projection.Model.Views() {
 			resolved.Views[name] = queryserver.View{Model: projection.Model.Name(), Table: table}
 		}

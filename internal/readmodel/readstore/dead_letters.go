@@ -40,24 +40,26 @@ func (h *History) IsDeadLettered(
 type Gaps struct {
 	// IsStale is true if the read model has dead-lettered any event.
 	IsStale bool
-	// LacksPosition is true if it has dead-lettered an event of a command at one of the given positions.
-	LacksPosition bool
+	// Lacking are the streams for which it has dead-lettered an event of a command at one of the given positions.
+	Lacking []event.Address
 }
 
 const (
 	blockedSQL = `SELECT ARRAY(SELECT consumer FROM {meta}.consumers c WHERE EXISTS (
 		SELECT FROM {meta}.dead_letters d WHERE d.consumer = c.consumer AND d.version = c.active_version))`
 
+	// In gapsSQL, the key of a stream without a tenant has no slash, or begins with "*/".
 	gapsSQL = `WITH letters AS NOT MATERIALIZED (
 		SELECT d.* FROM {meta}.dead_letters d
 		JOIN {meta}.consumers c ON c.consumer = d.consumer AND c.active_version = d.version
-		WHERE d.consumer = ANY ($1) AND d.source = 'events')
-	SELECT EXISTS (SELECT FROM letters WHERE starts_with(stream, $2)), EXISTS (SELECT FROM letters
-		WHERE (aggregate, partition, command_offset) IN (SELECT * FROM unnest($3::text[], $4::int[], $5::bigint[])))`
+		WHERE d.consumer = ANY ($1) AND d.source = 'events'
+			AND ($2 = '' OR split_part(stream, '/', 1) IN ($2, '*', stream)))
+	SELECT EXISTS (SELECT FROM letters), array_agg(aggregate), array_agg(stream) FROM letters
+	WHERE (aggregate, partition, command_offset) IN (SELECT * FROM unnest($3::text[], $4::int[], $5::bigint[]))`
 )
 
-// Gaps looks for the dead letters of a read model. If its rows belong to tenants, only the streams of the given tenant
-// make it stale. Call Gaps after Wait. It needs no query while the read model has no dead letters.
+// Gaps looks for the dead letters of a read model. If tenant is not empty, it ignores the streams of other tenants.
+// Call Gaps after Wait. It needs no query while the read model has no dead letters.
 func (w *Waiter) Gaps(ctx context.Context, model Model, tenant string, positions []event.Position) (Gaps, error) {
 	names := []string{model.Name, model.Mirrors} // an index lacks what its list lacks
 	w.mu.Lock()
@@ -65,11 +67,6 @@ func (w *Waiter) Gaps(ctx context.Context, model Model, tenant string, positions
 	w.mu.Unlock()
 	if !isBlocked {
 		return Gaps{}, nil
-	}
-
-	var keyPrefix string
-	if model.Tenanted && tenant != "" {
-		keyPrefix = tenant + "/"
 	}
 
 	var logs []string
@@ -82,7 +79,12 @@ func (w *Waiter) Gaps(ctx context.Context, model Model, tenant string, positions
 	}
 
 	var gaps Gaps
-	err := w.cfg.Pool.QueryRow(ctx, gapsSQL, names, keyPrefix, logs, partitions, offsets).
-		Scan(&gaps.IsStale, &gaps.LacksPosition)
+	var lackingLogs, lackingKeys []string
+	err := w.cfg.Pool.QueryRow(ctx, gapsSQL, names, tenant, logs, partitions, offsets).
+		Scan(&gaps.IsStale, &lackingLogs, &lackingKeys)
+	for i, key := range lackingKeys {
+		gaps.Lacking = append(gaps.Lacking, event.StreamKey(key).In(lackingLogs[i]))
+	}
+
 	return gaps, StoreError(ctx, "look for dead letters", err)
 }

@@ -457,6 +457,12 @@ func (t Tracker) Wait(ctx context.Context, after []event.Position) ([]event.Posi
 	return t.waiter.Wait(ctx, t.model, after)
 }
 
+// HasReached reports whether Wait would return at once.
+func (t Tracker) HasReached(after []event.Position) bool {
+	known, _, _ := t.waiter.state()
+	return known != nil && Covers(known[t.model.Name], t.model, after)
+}
+
 // Applied returns the result of Wait for no positions, or false if that call would have to wait.
 func (t Tracker) Applied() (positions []event.Position, isKnown bool) {
 	known, _, _ := t.waiter.state()

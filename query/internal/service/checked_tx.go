@@ -3,27 +3,55 @@ package service
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // errUncheckedConn is the mistake of a handler whose statements cannot be seen.
 var errUncheckedConn = errors.New("the caller may see only some rows, so the handler must not use Request.Tx.Conn")
 
-// checkedTx is a transaction that checks each statement of a custom query against the caller's restriction. A wrong
-// statement still runs, because the response is withheld whatever the handler does with its result.
+// checkedTx is a transaction that checks each statement of a custom query against the caller's restriction, and notes
+// the read models that it joins. A wrong statement still runs, because the response is withheld whatever the handler
+// does with its result.
 type checkedTx struct {
 	pgx.Tx
 	restriction restriction
-	// mistakes is shared with nested transactions.
-	mistakes *[]error
+	// findings is shared with nested transactions.
+	*findings
+}
+
+// findings is what the statements of a custom query have revealed.
+type findings struct {
+	mistakes []error
+	// joined are the read models that the statements read, other than the query's own.
+	joined []string
 }
 
 func (tx checkedTx) observe(sql string) {
-	if err := tx.restriction.check(sql); err != nil {
-		*tx.mistakes = append(*tx.mistakes, err)
+	reads := tx.restriction.read(sql)
+	if err := tx.restriction.check(sql, reads); err != nil {
+		tx.mistakes = append(tx.mistakes, err)
 	}
+
+	for _, table := range reads.tables {
+		model := tx.restriction.views[table.name].Model
+		if model != "" && model != tx.restriction.model && !slices.Contains(tx.joined, model) {
+			tx.joined = append(tx.joined, model)
+		}
+	}
+}
+
+// joinedBy returns the other read models that a query has read with a request.
+func joinedBy(r *query.Request) []string {
+	if tx, isChecked := r.Tx.(checkedTx); isChecked {
+		return tx.joined
+	}
+
+	return nil
 }
 
 // Query implements pgx.Tx.
@@ -73,7 +101,7 @@ func (tx checkedTx) Begin(ctx context.Context) (pgx.Tx, error) {
 // Conn implements pgx.Tx.
 func (tx checkedTx) Conn() *pgx.Conn {
 	if tx.restriction.hidesRows() {
-		*tx.mistakes = append(*tx.mistakes, errUncheckedConn)
+		tx.mistakes = append(tx.mistakes, errUncheckedConn)
 	}
 
 	return tx.Tx.Conn()

@@ -63,7 +63,7 @@ func (q CustomQuery) SplitArguments(values map[string]string) (reads.Arguments, 
 // RunCustomQuery runs a custom query. Permissions, positions and quotas apply as for every other query.
 func (s *Service) RunCustomQuery(
 	ctx context.Context, req reads.Request, custom CustomQuery, args reads.Arguments,
-) (_ any, err error) {
+) (any, error) {
 	input := &query.Request{
 		Path:      args.Path,
 		Params:    url.Values{},
@@ -89,21 +89,56 @@ func (s *Service) RunCustomQuery(
 		return nil, err
 	}
 
+	var awaited []string
+	for {
+		response, late, err := s.runCustomQueryOnce(ctx, req, custom, *input, scope, awaited)
+		if late == "" || err != nil {
+			return response, err
+		}
+
+		if _, err := s.waitForPositions(ctx, req, readstore.Model{Name: late}); err != nil {
+			return nil, readstore.Explain(err)
+		}
+
+		awaited = append(awaited, late)
+	}
+}
+
+// runCustomQueryOnce calls the handler. If that has joined a read model that was neither ready nor awaited, the result
+// is only the name of that read model.
+func (s *Service) runCustomQueryOnce(
+	ctx context.Context, req reads.Request, custom CustomQuery, input query.Request, scope policy.Scope,
+	awaited []string,
+) (response any, late string, err error) {
 	ctx, read, err := s.BeginRead(ctx, req, custom.Reads)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	defer read.End(&err)
 
 	if err := s.checkRowsCurrent(ctx, req, custom.Reads.Name, scope); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 
 	if err := s.reportGaps(ctx, req, custom.Reads); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 
-	return custom.Handle(ctx, input)
+	// The handler may change its request.
+	input.Path = maps.Clone(input.Path)
+	input.Params = maps.Clone(input.Params)
+	ready := append(s.readyModels(req, custom), awaited...)
+	response, err = custom.Handle(ctx, &input)
+	joined := joinedBy(&input)
+	if i := slices.IndexFunc(joined, func(name string) bool { return !slices.Contains(ready, name) }); i >= 0 {
+		return nil, joined[i], nil
+	}
+
+	if err := s.confirmJoins(ctx, req, joined); err != nil {
+		return nil, "", err
+	}
+
+	return response, "", err
 }
 
 // checkParam verifies that the query declares the parameter, and that the value is valid.

@@ -94,7 +94,7 @@ func (s *Service) CurrentState(
 		return aggregates.Snapshot{}, err
 	}
 
-	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	ctx, read, err := s.beginStreamRead(ctx, req, s.historyModel(stream.Type.Name), stream, scope)
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
@@ -298,7 +298,7 @@ func (s *Service) beginHistoryRead(
 		return nil, nil, scope, err
 	}
 
-	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	ctx, read, err := s.beginStreamRead(ctx, req, s.historyModel(stream.Type.Name), stream, scope)
 	return ctx, read, scope, err
 }
 

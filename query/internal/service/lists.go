@@ -47,7 +47,8 @@ func (s *Service) Row(
 		return readstore.State{}, err
 	}
 
-	ctx, read, err := s.BeginRead(ctx, req, list.States.Model())
+	stream := reads.Stream{Type: list.Type, ID: id}
+	ctx, read, err := s.beginStreamRead(ctx, req, list.States.Model(), stream, scope)
 	if err != nil {
 		return readstore.State{}, err
 	}
@@ -60,7 +61,7 @@ func (s *Service) Row(
 	}
 
 	if err != nil {
-		return readstore.State{}, s.ReportMissing(ctx, req, list.Name(), reads.Stream{Type: list.Type, ID: id}, err)
+		return readstore.State{}, s.ReportMissing(ctx, req, list.Name(), stream, err)
 	}
 
 	if scope.IsPartial() && (row.DeadLettered || row.OtherSchema) {

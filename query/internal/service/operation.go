@@ -30,10 +30,8 @@ type Operation struct {
 	Type reflect.Type
 	// SchemaVersions contains the schema version of each of the program's read models, by name.
 	SchemaVersions map[string]int
-	// Views contains the views of all of the program's read models, by name.
+	// Views contains the views of the history and of all of the program's read models, by name.
 	Views map[string]View
-	// IsFilling is Config.IsFilling, for the other read models that the query joins. It may be nil.
-	IsFilling func(readstore.Model) bool
 	// handle calls the Spec's Handle. It is nil if the Spec has none.
 	handle func(context.Context, *query.Request) (any, error)
 }
@@ -186,36 +184,19 @@ func (o Operation) runOnce(ctx context.Context, pool pg.DB, r *query.Request) (r
 	return response, err
 }
 
-// handleIn calls the handler in a transaction. It fails if a statement can read the rows of other users or tenants,
-// or reads a read model that is being filled.
+// handleIn calls the handler in a transaction. It fails if a statement can read the rows of other users or tenants.
 func (o Operation) handleIn(ctx context.Context, tx pgx.Tx, schemas pg.Names, r *query.Request) (any, error) {
-	limits := restriction{
-		hasTenant: r.Tenant != "", model: o.Model, views: o.Views, fillingViews: o.fillingViews(), schemas: schemas,
-	}
+	limits := restriction{hasTenant: r.Tenant != "", model: o.Model, views: o.Views, schemas: schemas}
 	if r.Scope != "true" {
 		limits.scope = r.Scope
 	}
-	if !limits.hidesRows() && len(limits.fillingViews) == 0 {
-		r.Tx = tx
-		return o.handle(ctx, r)
-	}
 
-	var mistakes []error
-	r.Tx = checkedTx{Tx: tx, restriction: limits, mistakes: &mistakes}
+	checked := checkedTx{Tx: tx, restriction: limits, findings: &findings{}}
+	r.Tx = checked
 	response, err := o.handle(ctx, r)
-	if len(mistakes) > 0 { // The handler's error is withheld too, because it can quote a row.
-		return nil, mistakes[0]
+	if len(checked.mistakes) > 0 { // The handler's error is withheld too, because it can quote a row.
+		return nil, checked.mistakes[0]
 	}
 
 	return response, err
-}
-
-func (o Operation) fillingViews() (names []string) {
-	for name, view := range o.Views {
-		if o.IsFilling != nil && o.IsFilling(readstore.Model{Name: view.Model}) {
-			names = append(names, name)
-		}
-	}
-
-	return names
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
@@ -65,23 +64,4 @@ func TestTheQueryOfATenantCannotReadAllTenants(t *testing.T) {
 
 	_, err = count.Run(t.Context(), pool, &query.Request{Scope: "true", Tenant: "acme"})
 	assert.ErrorContains(t, err, "the rows of all tenants")
-}
-
-func TestAQueryCannotJoinAReadModelThatIsBeingFilled(t *testing.T) {
-	pool := enginetest.New(t).Pool()
-	run := func(statement string) error {
-		count := service.OperationOf(query.Spec[int]{
-			Model: "orders",
-			Handle: func(ctx context.Context, r *query.Request) (n int, err error) {
-				return n, r.Tx.QueryRow(ctx, statement).Scan(&n)
-			},
-		})
-		count.Views = map[string]service.View{"orders": {Model: "orders"}, "customers": {Model: "customers"}}
-		count.IsFilling = func(model readstore.Model) bool { return model.Name == "customers" }
-		_, err := count.Run(t.Context(), pool, &query.Request{Scope: "true"})
-		return err
-	}
-
-	assert.NoError(t, run(`SELECT count(*) FROM orders`))
-	assert.ErrorIs(t, run(`SELECT count(*) FROM orders JOIN customers USING (id)`), query.ErrBehind)
 }

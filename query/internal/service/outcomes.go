@@ -80,7 +80,7 @@ func (s *Service) ReadOutcome(
 		return err
 	}
 
-	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	ctx, read, err := s.beginStreamRead(ctx, req, s.historyModel(stream.Type.Name), stream, scope)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/pg"
@@ -21,8 +20,6 @@ type restriction struct {
 	model string
 	// views is Operation.Views. A view with any name can show a table of all tenants.
 	views map[string]View
-	// fillingViews are the views of the read models that are being filled for the first time.
-	fillingViews []string
 	// schemas are the names of the system's schemas.
 	schemas pg.Names
 }
@@ -40,16 +37,17 @@ var (
 	internalSchema = regexp.MustCompile(`^(meta|accounts|\w+_v\d+)$`)
 )
 
+// read analyzes a statement.
+func (r restriction) read(sql string) *sqlReads {
+	return readsOf(sql, r.scope, func(name string) bool { return r.views[name].Model == r.model })
+}
+
 // check returns an error if a statement can read rows that the caller may not see. That error has no category, because
-// it is a bug of the application. The error for a view that is being filled wraps query.ErrBehind.
-func (r restriction) check(sql string) error {
-	reads := readsOf(sql, r.scope, func(name string) bool { return r.views[name].Model == r.model })
+// it is a bug of the application.
+func (r restriction) check(sql string, reads *sqlReads) error {
 	for _, table := range reads.tables {
 		if err := r.checkTable(table); err != nil {
 			return err
-		}
-		if slices.Contains(r.fillingViews, table.name) {
-			return fillingError(r.views[table.name].Model)
 		}
 	}
 

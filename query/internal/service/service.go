@@ -59,6 +59,8 @@ type Config struct {
 	Guard func() (confirm func(context.Context) error)
 	// IsFilling is readstore.Waiter.IsFilling. If it is nil, all read models are assumed to be filled.
 	IsFilling func(readstore.Model) bool
+	// IsRefilling is readstore.Waiter.IsRefilling. It may be nil.
+	IsRefilling func(context.Context, readstore.Model) bool
 	// Gaps is readstore.Waiter.Gaps. If it is nil, no read model is assumed to have dead letters.
 	Gaps func(context.Context, readstore.Model, string, []event.Position) (readstore.Gaps, error)
 	// Connections is the size of the PostgreSQL pool. A caller may use a quarter of the pool, and a tenant at most

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -34,6 +35,8 @@ type ActiveRead struct {
 	release context.CancelFunc
 	// confirm is nil if the query has already been confirmed.
 	confirm func() error
+	// ifNotFound replaces an error that says that the stream does not exist, unless it is nil.
+	ifNotFound error
 }
 
 // Confirm returns an error if the data that has been read may be incomplete, because PostgreSQL has crashed or the read
@@ -54,6 +57,10 @@ func (r *ActiveRead) Confirm() error {
 func (r *ActiveRead) End(err *error) {
 	defer r.release()
 
+	if r.ifNotFound != nil && isNotFound(*err) {
+		*err = r.ifNotFound
+	}
+
 	*err = explainFailedRead(*err)
 	_, isFailure := errors.AsType[*readoptions.Failure](*err)
 	if isFailure || errors.Is(*err, event.ErrUnavailable) || errors.Is(*err, context.Canceled) {
@@ -72,6 +79,40 @@ func (r *ActiveRead) End(err *error) {
 func (s *Service) BeginRead(
 	ctx context.Context, req reads.Request, model readstore.Model,
 ) (context.Context, *ActiveRead, error) {
+	ctx, read, lacking, err := s.begin(ctx, req, model)
+	if len(lacking) > 0 {
+		read.release()
+		return nil, nil, deadLetterError(model.Name)
+	}
+
+	return ctx, read, err
+}
+
+// beginStreamRead is BeginRead for a query of one stream, which the dead letters of other streams do not fail. They can
+// be at its positions, because a command without events gets the position of the last command with events.
+func (s *Service) beginStreamRead(
+	ctx context.Context, req reads.Request, model readstore.Model, stream reads.Stream, scope policy.Scope,
+) (context.Context, *ActiveRead, error) {
+	ctx, read, lacking, err := s.begin(ctx, req, model)
+	if len(lacking) == 0 {
+		return ctx, read, err
+	}
+	if slices.Contains(lacking, stream.Type.At(principal.Tenant(ctx), stream.ID)) {
+		read.release()
+		return nil, nil, deadLetterError(model.Name)
+	}
+
+	if !scope.IsAll() { // Otherwise, the caller could find out to which hidden stream the dead letter belongs.
+		read.ifNotFound = deadLetterError(model.Name)
+	}
+
+	return ctx, read, nil
+}
+
+// begin implements BeginRead, but returns the result of findLacking instead of failing for it.
+func (s *Service) begin(
+	ctx context.Context, req reads.Request, model readstore.Model,
+) (_ context.Context, _ *ActiveRead, lacking []event.Address, _ error) {
 	confirmPositions := func(context.Context) error { return nil }
 	if len(req.After) > 0 && s.cfg.Guard != nil {
 		confirmPositions = s.cfg.Guard()
@@ -79,22 +120,23 @@ func (s *Service) BeginRead(
 
 	ctx, release, err := s.admit(ctx, req, model)
 	if err != nil {
-		return nil, nil, readstore.Explain(err)
+		return nil, nil, nil, readstore.Explain(err)
 	}
 
-	if err := s.CheckApplied(ctx, model, req.After); err != nil {
+	lacking, err = s.findLacking(ctx, model, req.After)
+	if err != nil {
 		release()
-		return nil, nil, readstore.Explain(err)
+		return nil, nil, nil, readstore.Explain(err)
 	}
 
 	confirm := func() error {
-		if s.isFilling(model) {
-			return fillingError(model.Name)
+		if err := s.confirmFilled(ctx, model); err != nil {
+			return err
 		}
 
 		return confirmPositions(ctx)
 	}
-	return ctx, &ActiveRead{release: release, confirm: confirm}, nil
+	return ctx, &ActiveRead{release: release, confirm: confirm}, lacking, nil
 }
 
 // admit does the waiting of BeginRead. It returns the query's context, and a function that releases the quota.
@@ -205,6 +247,15 @@ func (s *Service) waitForPositions(
 
 func (s *Service) isFilling(model readstore.Model) bool {
 	return s.cfg.IsFilling != nil && s.cfg.IsFilling(model)
+}
+
+// confirmFilled returns an error if a read model that a query has just read was emptied before.
+func (s *Service) confirmFilled(ctx context.Context, model readstore.Model) error {
+	if s.isFilling(model) || (s.cfg.IsRefilling != nil && s.cfg.IsRefilling(ctx, model)) {
+		return fillingError(model.Name)
+	}
+
+	return nil
 }
 
 // awaitFilled waits for the first fill of a read model, before which a sum would be wrong and a row could be missing.
