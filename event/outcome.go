@@ -66,7 +66,8 @@ type Outcome struct {
 	// Events are the events that the command appended. It is empty if there was nothing to do.
 	Events []Ref
 	// Position identifies this command if it appended events, and otherwise the partition's latest earlier command that
-	// appended events. A query that waits for the position sees this command's effect.
+	// appended events. A query that waits for the position sees this command's effect. Within the deduplication window,
+	// a repetition has the position of the accepted command.
 	Position Position
 	// Replayed is true if the command is a repetition of a command that was already accepted.
 	Replayed bool

@@ -57,6 +57,7 @@ func TestAQueryAfterADeadLetteredWriteFails(t *testing.T) {
 		r.SetBasicAuth("ada", "")
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Prefer", "wait=60")
+		r.Header.Set("Idempotency-Key", "the-same-for-each-stream")
 		r.Header.Set(header, value)
 		w := httptest.NewRecorder()
 		app.ServeHTTP(w, r)
@@ -88,5 +89,13 @@ func TestAQueryAfterADeadLetteredWriteFails(t *testing.T) {
 		count := readAfter("/v1/placed", write)
 		assert.Equal(t, http.StatusOK, count.Code, count.Body)
 		assert.Equal(t, "dead-letters", count.Header().Get("Cqrs-Stale"))
+	}
+
+	retried := place("bad")
+	assert.Equal(t, "true", retried.Header().Get("Idempotent-Replayed"))
+	assert.Contains(t, retried.Body.String(), `"behind":["sql"]`)
+	assert.Equal(t, http.StatusServiceUnavailable, readAfter("/v1/placed", retried).Code, "a retry")
+	for i, id := range []string{"a", "b", "c", "d"} {
+		assert.Equal(t, others[i].Header().Get("Cqrs-Position"), place(id).Header().Get("Cqrs-Position"), "a retry")
 	}
 }

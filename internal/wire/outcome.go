@@ -44,6 +44,9 @@ type Outcome struct {
 	Replayed   bool
 	Uncompared bool
 
+	// OriginalPosition is the position of the command that a repetition repeats. It is zero if that command has no
+	// events, or has left the deduplication window.
+	OriginalPosition event.Position
 	// Bodies contains the body of each of the Events if the command was awaited (see Command.Awaited). It is nil for a
 	// repeated command, and if the bodies are too large for the outcome.
 	Bodies []Body
@@ -114,7 +117,7 @@ func (o *Outcome) Public() event.Outcome {
 		Fields:        o.Fields,
 		Version:       o.Version,
 		Events:        o.Events,
-		Position:      o.Position,
+		Position:      o.SenderPosition(),
 		Replayed:      o.Replayed,
 		Uncompared:    o.Uncompared,
 		CorrelationID: o.CorrelationID,
@@ -219,6 +222,17 @@ func (o *Outcome) Envelope(i int) *event.Envelope {
 		ContentType:  o.Bodies[i].ContentType,
 		Data:         o.Bodies[i].Data,
 	}
+}
+
+// SenderPosition returns the position with which the sender reads its write. For a repetition, Position belongs to
+// whichever command was last, so a query could not tell whether the sender's own write is a dead letter.
+func (o *Outcome) SenderPosition() event.Position {
+	// After a loss of the commands topic, offsets begin anew, and the original one might never be reached.
+	if o.OriginalPosition.IsZero() || o.OriginalPosition.Offset > o.Position.Offset {
+		return o.Position
+	}
+
+	return o.OriginalPosition
 }
 
 // HasAppended reports whether this decision has appended the listed events. A repetition only lists them again.

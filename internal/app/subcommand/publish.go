@@ -305,7 +305,7 @@ func (e *Env) describeOutcome(outcome wire.Outcome) *publishResult {
 		Code:       outcome.Code,
 		Message:    outcome.Message,
 		Errors:     outcome.Fields,
-		Position:   outcome.Position.String(),
+		Position:   outcome.SenderPosition().String(),
 	}
 	version := int64(outcome.Version)
 	if outcome.Kind != event.Invalid && outcome.Kind != event.Denied { // These outcomes do not depend on the state.

@@ -37,6 +37,7 @@ const (
 	outcomeReactorNum          = 22
 	outcomeTenantUnverifiedNum = 23
 	outcomeUncomparedNum       = 24
+	outcomeOriginalPositionNum = 25
 
 	fieldErrorFieldNum   = 1
 	fieldErrorMessageNum = 2
@@ -182,7 +183,7 @@ func appendOutcome(buf []byte, outcome *wire.Outcome) []byte {
 		buf = appendNumber(buf, outcomeUncomparedNum, 1)
 	}
 
-	return buf
+	return appendBytes(buf, outcomeOriginalPositionNum, outcome.OriginalPosition.Append(scratch[:0]))
 }
 
 // appendString appends a string field unless it is empty. Protobuf requires valid UTF-8.
@@ -317,6 +318,8 @@ func parseOutcome(data []byte, names *Names, outcome *wire.Outcome) error {
 			outcome.Events = append(outcome.Events, ref)
 		case outcomePositionNum:
 			outcome.Position, err = event.ParsePosition(string(value))
+		case outcomeOriginalPositionNum:
+			outcome.OriginalPosition, err = event.ParsePosition(string(value))
 		case outcomeReplayedNum:
 			outcome.Replayed = number != 0
 		case outcomeStateNum:

@@ -43,6 +43,9 @@ func TestOutcomeEncodingMatchesGeneratedCode(t *testing.T) {
 		if rapid.Bool().Draw(t, "positioned") {
 			o.Position = event.Position{Aggregate: "order", Partition: 3, Offset: number.Draw(t, "offset")}
 		}
+		if o.Replayed {
+			o.OriginalPosition = event.Position{Aggregate: "order", Partition: 3, Offset: number.Draw(t, "original")}
+		}
 		if rapid.Bool().Draw(t, "stateless") {
 			o.State = nil
 		}

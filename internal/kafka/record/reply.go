@@ -58,7 +58,7 @@ func Reply(outcome *wire.Outcome, topic string) *kgo.Record {
 	// A sender without permission must not learn whether the stream exists.
 	if outcome.Kind != event.Denied && outcome.Kind != event.Invalid {
 		value.Version = outcome.Version
-		value.Position = outcome.Position.String()
+		value.Position = outcome.SenderPosition().String()
 	}
 
 	encoded, _ := json.Marshal(value) // cannot fail for texts and numbers

@@ -84,6 +84,7 @@ func samples() []proto.Message {
 			Uncompared:       true,
 			Restricted:       true,
 
+			OriginalPosition:  "order/3@1000",
 			ReceivedUnixMicro: 1_790_000_000_000_000,
 		},
 		&cqrsflowv1.EventBody{ContentType: "application/json", Data: []byte("{}")},

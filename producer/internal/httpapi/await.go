@@ -69,7 +69,7 @@ func (h *Handler) addAwaited(
 			Stream:    string(last.Stream),
 			Type:      last.Events[awaitedIndex].Type,
 			Sequence:  int64(last.Events[awaitedIndex].Version),
-			Position:  last.Position.String(),
+			Position:  last.SenderPosition().String(),
 			Data:      h.eventData(ctx, last, awaitedIndex),
 			State:     state,
 		}

@@ -176,8 +176,7 @@ func (h *Handler) responseLine(
 		return h.problemLine(call, sub, resp.problem)
 	}
 
-	positions := []event.Position{lineResult.outcome.Position}
-	resp.accepted.Behind = h.waitForModels(waitCtx, positions, waitFor)
+	resp.accepted.Behind = h.waitForModels(waitCtx, waitFor, lineResult.outcome)
 	resp.accepted.Status = http.StatusOK
 	line, err := api.Encode(resp.accepted)
 	if err != nil {

@@ -35,7 +35,7 @@ func responseOf(outcome wire.Outcome, state []byte) response {
 			Uncompared: outcome.Uncompared,
 			Detail:     outcome.Message,
 			Version:    int64(outcome.Version),
-			Position:   outcome.Position.String(),
+			Position:   outcome.SenderPosition().String(),
 			Events:     refsOf(&outcome),
 			State:      state,
 		}

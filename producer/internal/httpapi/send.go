@@ -89,9 +89,9 @@ func (h *Handler) Send(call *api.Call) error {
 		return commandProblem(sub.command.ID, err)
 	}
 
-	positions := []event.Position{outcome.Position}
-	if !last.Position.IsZero() && last.Position != outcome.Position {
-		positions = append(positions, last.Position)
+	positions := []event.Position{outcome.SenderPosition()}
+	if !last.Position.IsZero() && last.SenderPosition() != positions[0] {
+		positions = append(positions, last.SenderPosition())
 	}
 
 	// A wait may use up ctx, so the response is rendered without that deadline. Each lookup has its own timeout.
@@ -101,7 +101,7 @@ func (h *Handler) Send(call *api.Call) error {
 		return resp.problem
 	}
 
-	resp.accepted.Behind = h.waitForModels(ctx, positions, waitFor)
+	resp.accepted.Behind = h.waitForModels(ctx, waitFor, outcome, last)
 	if last.Kind != 0 { // the wait for Cqrs-Await has ended with an outcome
 		if err := h.addAwaited(renderCtx, sub, resp.accepted, last, until.Events); err != nil {
 			return err
@@ -173,9 +173,19 @@ func (h *Handler) buildResponse(ctx context.Context, sub submission, outcome wir
 
 // waitForModels waits for all read models concurrently. It returns the names in waitFor whose read models are late,
 // have dead-lettered an event of the commands, or have no Progress.
-func (h *Handler) waitForModels(ctx context.Context, positions []event.Position, waitFor []string) []string {
-	if positions[0].IsZero() {
+func (h *Handler) waitForModels(ctx context.Context, waitFor []string, outcomes ...wire.Outcome) []string {
+	if len(waitFor) == 0 || outcomes[0].Position.IsZero() {
 		return nil
+	}
+
+	var positions, writes []event.Position
+	for _, outcome := range outcomes {
+		if !outcome.Position.IsZero() && !slices.Contains(positions, outcome.Position) {
+			positions = append(positions, outcome.Position)
+		}
+		if len(outcome.Events) > 0 { // Otherwise, the position is that of another command.
+			writes = append(writes, outcome.SenderPosition())
+		}
 	}
 
 	var (
@@ -188,7 +198,7 @@ func (h *Handler) waitForModels(ctx context.Context, positions []event.Position,
 			progress := h.service.Progress()[model]
 			wg.Go(func() {
 				if progress != nil && waitUntilVisible(ctx, progress, positions) == nil &&
-					h.service.CheckApplied(ctx, readstore.Model{Name: model}, positions) == nil {
+					h.service.CheckApplied(ctx, readstore.Model{Name: model}, writes) == nil {
 					return
 				}
 

@@ -21,6 +21,11 @@ func (h *commandHandler) isRetry(accepted *store.Accepted) bool {
 func setRepetition(outcome *wire.Outcome, previous *store.Accepted) {
 	outcome.Kind = event.Accepted
 	outcome.Replayed = previous.Offset != outcome.CommandOffset
+	if previous.HasEvents() && previous.Offset >= 0 { // a permanent entry has no offset
+		outcome.OriginalPosition = event.Position{
+			Aggregate: outcome.Address().Log(), Partition: outcome.Partition, Offset: previous.Offset,
+		}
+	}
 	if !previous.HasDigest {
 		outcome.Uncompared = true
 		outcome.Message = wire.UncomparedMessage

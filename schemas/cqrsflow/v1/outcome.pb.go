@@ -139,9 +139,12 @@ type Outcome struct {
 	// True if the command names a tenant, but lacks a valid signature for that tenant.
 	TenantUnverified bool `protobuf:"varint,23,opt,name=tenant_unverified,json=tenantUnverified,proto3" json:"tenant_unverified,omitempty"`
 	// True if a repetition was recognized only by its ID, so that its content may differ from that of the accepted command.
-	Uncompared    bool `protobuf:"varint,24,opt,name=uncompared,proto3" json:"uncompared,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Uncompared bool `protobuf:"varint,24,opt,name=uncompared,proto3" json:"uncompared,omitempty"`
+	// For a repetition, the position of the accepted command. Empty if that command appended no events, or if its position
+	// is no longer known.
+	OriginalPosition string `protobuf:"bytes,25,opt,name=original_position,json=originalPosition,proto3" json:"original_position,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
@@ -326,6 +329,13 @@ func (x *Outcome) GetUncompared() bool {
 		return x.Uncompared
 	}
 	return false
+}
+
+func (x *Outcome) GetOriginalPosition() string {
+	if x != nil {
+		return x.OriginalPosition
+	}
+	return ""
 }
 
 // StreamState is the state, after a transaction, of a stream that took part in it but is not its target.
@@ -588,7 +598,7 @@ var File_cqrsflow_v1_outcome_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\n" +
-	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\x90\a\n" +
+	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\xbd\a\n" +
 	"\aOutcome\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.cqrsflow.v1.Outcome.KindR\x04kind\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -618,7 +628,8 @@ const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\x11tenant_unverified\x18\x17 \x01(\bR\x10tenantUnverified\x12\x1e\n" +
 	"\n" +
 	"uncompared\x18\x18 \x01(\bR\n" +
-	"uncompared\"x\n" +
+	"uncompared\x12+\n" +
+	"\x11original_position\x18\x19 \x01(\tR\x10originalPosition\"x\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rKIND_ACCEPTED\x10\x01\x12\x11\n" +
