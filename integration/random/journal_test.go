@@ -87,6 +87,8 @@ type call struct {
 	refused bool
 	// refusal is the code of the last response, if that response did not accept the command.
 	refusal string
+	// submission is nil unless the call is a command that was sent over HTTP.
+	submission *submission
 	// deposit is nil unless the call is a record of the inbound topic.
 	deposit *bank.Deposit
 }

@@ -22,6 +22,8 @@ const (
 	lawEffects law = "effects"
 	// Each command has one outcome, which agrees with its events, with the state, and with what its caller was told.
 	lawOutcomes law = "outcomes"
+	// An accepted command is recognized for the whole deduplication window, however many commands follow it.
+	lawWindow law = "window"
 	// Of the verbs for a job as it was listed, exactly one applies. A dropped job is never attempted afterwards.
 	lawRepairs law = "repairs"
 	// A job is listed as succeeded only if a call for it has succeeded.

@@ -100,8 +100,18 @@ var mutants = []mutant{
 		}},
 	},
 	{
+		name: "the window gets shorter under load",
+		laws: []law{lawWindow},
+		edits: []edit{{
+			file: "producer/internal/processor/internal/store/window.go",
+			old:  "case age >= epochLength(window):",
+			new:  "case age >= epochLength(window), MUTANT && c.EpochCount >= 4:",
+		}},
+		needs: func(p plan) bool { return !p.has(shortWindowAction) },
+	},
+	{
 		name: "a command is not looked up in the window",
-		laws: []law{lawEffects, lawOutcomes},
+		laws: []law{lawEffects, lawOutcomes, lawWindow},
 		edits: []edit{{
 			file: "producer/internal/processor/handler.go",
 			old:  "// 3. Check permission.",

@@ -111,6 +111,7 @@ func (r *run) performAll(p plan) error {
 
 	disturbers.Wait()
 	r.logf("all faults have ended")
+	r.callers.Go(r.repeatAcceptedCommands)
 	answered := make(chan struct{})
 	background.Go(func() {
 		r.callers.Wait()

@@ -26,7 +26,7 @@ type submission struct {
 // send sends a command until it has a definite response. Sometimes it then sends an accepted command again, as a caller
 // does who has lost the response. If the command is accepted, send returns its position.
 func (r *run) send(s step, sub submission) (position string) {
-	index := r.addCall(call{stream: sub.to, event: sub.event})
+	index := r.addCall(call{stream: sub.to, event: sub.event, submission: &sub})
 	resp, attempts := r.submit(s, sub)
 	if attempts == 0 {
 		return ""
