@@ -153,10 +153,6 @@ func (g *Groups) maintainReadModels() {
 	})
 	g.env.Group.Go(lifecycle.Intake, "expiry of outcomes", g.expireOutcomes)
 	g.env.Group.Go(lifecycle.Intake, "expiry of finished jobs", g.expireFinishedJobs)
-	if g.cfg.Cipher != nil {
-		g.env.Group.Go(lifecycle.Intake, "texts of erased streams", g.clearErasedTexts)
-	}
-
 	g.env.Group.Task(lifecycle.Intake, "removed read models", g.WithdrawRemoved)
 	g.env.Group.Go(lifecycle.Intake, "drops of read models", g.KeepDrops)
 }

@@ -224,10 +224,6 @@ func (a *attempt) run(ctx context.Context, wait time.Duration) (Receipt, error) 
 		return Receipt{}, err
 	}
 
-	if err := a.clearTexts(ctx, waitCtx); err != nil {
-		return Receipt{}, err
-	}
-
 	return a.receipt(ctx)
 }
 

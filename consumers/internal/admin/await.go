@@ -21,27 +21,14 @@ func (a *Admin) AwaitProjection(ctx context.Context, projection *Versioned) erro
 	return a.awaitSource(ctx, projection, readmodel.Events)
 }
 
-// AwaitOutcomes is like AwaitProjection, for the outcomes of some logs.
-func (a *Admin) AwaitOutcomes(ctx context.Context, projection *Versioned, logs []string) error {
-	return a.awaitPartitions(ctx, projection, func(p readmodel.Partition) bool {
-		return p.Source == readmodel.Outcomes && slices.Contains(logs, p.Aggregate)
-	})
-}
-
 func (a *Admin) awaitSource(ctx context.Context, projection *Versioned, source readmodel.Source) error {
-	return a.awaitPartitions(ctx, projection, func(p readmodel.Partition) bool { return p.Source == source })
-}
-
-func (a *Admin) awaitPartitions(
-	ctx context.Context, projection *Versioned, isAwaited func(readmodel.Partition) bool,
-) error {
 	ends, err := projection.Runner.Ends(ctx, a.Kafka)
 	if err != nil {
 		return err
 	}
 
 	for _, end := range ends {
-		if !isAwaited(end.Partition) {
+		if end.Partition.Source != source {
 			continue
 		}
 

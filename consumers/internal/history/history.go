@@ -24,7 +24,7 @@ import (
 var migrations embed.FS
 
 // Model is the "history" read model. The "events" table contains all events. The "eventless" table contains the
-// outcomes of commands that appended no events.
+// outcomes of commands that appended no events. Triggers remove the texts of erased streams (00005_erasures.sql).
 type Model struct{}
 
 var (
@@ -73,9 +73,9 @@ func (Model) Views() map[string]string {
 	}
 }
 
-// Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, events of
-// transactions also by target, and erasures by stream. Outcomes without events are indexed by stream and command.
-// Refusals, whose "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
+// Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
+// transactions also by target. Outcomes without events are indexed by stream and command. Refusals, whose
+// "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
 // DeleteExpired uses the index by age, and readstore.History.Summary uses the indexes whose names end in "summary".
 func (Model) Indexes() map[string]string {
 	return map[string]string{
@@ -83,7 +83,6 @@ func (Model) Indexes() map[string]string {
 		"events_correlation": "events (correlation_id) WHERE correlation_id IS NOT NULL",
 		"events_origin":      "events (origin) WHERE origin IS NOT NULL",
 		"events_subject":     "events (subject_aggregate, subject_stream, tenant) WHERE transaction IS NOT NULL",
-		"events_forgotten":   "events (aggregate, stream, tenant) WHERE type = 'cqrsflow.v1.Forgotten'",
 		"events_summary":     "events (aggregate, tenant, recorded_time)",
 		"streams_summary":    "events (aggregate, tenant, event_offset) WHERE version = 1",
 		"eventless_summary":  "eventless (aggregate, tenant, kind)",
@@ -426,5 +425,5 @@ func nullableText(s string) any {
 	return projection.CleanText(s)
 }
 
-// Parallel implements readmodel.Parallel. Partitions are independent, because the model only appends rows.
+// Parallel implements readmodel.Parallel. Partitions are independent, because each has its own streams.
 func (Model) Parallel() bool { return true }

@@ -173,23 +173,3 @@ func (q *Queue) ExpireFinished(ctx context.Context) error {
 		}
 	}
 }
-
-// ClearErrors removes the errors from the finished jobs of some streams, because an error can quote personal data.
-func (q *Queue) ClearErrors(ctx context.Context, streams []event.Address) error {
-	names := column(streams, func(stream *event.Address) string { return jobs.Printable(stream.String()) })
-	_, err := q.db.Exec(ctx, `UPDATE {meta}.finished_jobs SET error = '' WHERE slot = ANY (ARRAY(
-		SELECT slot FROM {meta}.finished_jobs WHERE stream = ANY ($1) AND error <> '' ORDER BY slot FOR UPDATE))`, names)
-	return unavailable("clear the errors of finished jobs", err)
-}
-
-// ClearErasedErrors is like ClearErrors, for all jobs whose events are not later than an erasure of their stream. Any
-// process may call it at any time.
-func (q *Queue) ClearErasedErrors(ctx context.Context) error {
-	_, err := q.db.Exec(ctx, `UPDATE {meta}.finished_jobs SET error = '' WHERE slot = ANY (ARRAY(
-		SELECT slot FROM {meta}.finished_jobs j WHERE error <> '' AND EXISTS (
-			SELECT FROM {views}.all_history_events_with_deleted f
-			WHERE f.type = 'cqrsflow.v1.Forgotten' AND f.event_offset >= j."offset"
-				AND j.stream = concat_ws('/', nullif(f.tenant, ''), f.aggregate, f.stream))
-		FOR UPDATE SKIP LOCKED))`)
-	return unavailable("clear the errors of finished jobs", err)
-}

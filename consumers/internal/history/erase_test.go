@@ -1,0 +1,95 @@
+//go:build integration || full
+
+package history_test
+
+import (
+	"io/fs"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
+)
+
+// These statements store rows of the stream acme/guest/g-1.
+const (
+	insertErasure = `INSERT INTO cqrsflow_history_v1.events (aggregate, stream, tenant, version, type, recorded_time,
+			data, command_offset, last_of_command, partition, event_offset)
+		VALUES ('guest', 'g-1', 'acme', 2, 'cqrsflow.v1.Forgotten', '2020-01-02', '', 2, true, 0, 2)`
+	insertRejection = `INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, tenant, command_id, kind, message,
+			fields, version, replayed, recorded_time, partition, command_offset, outcome_offset, dead_lettered)
+		VALUES ('guest', 'g-1', 'acme', 'c-1', 2, 'Lovelace', '["Lovelace"]', 1, false, '2020-01-01', 0, 1, 1, false)`
+	insertFinishedJob = `INSERT INTO cqrsflow_meta.finished_jobs VALUES (1, 'id', 'mails', 'guest-0-1', 'guest', 'g-1',
+		'acme', 'acme/guest/g-1', 'Registered', 0, 1, false, false, 2, 'Lovelace', now())`
+)
+
+func countTexts(t *testing.T, store *postgres.Store) int {
+	t.Helper()
+	return count(t, store, `SELECT count(*) FROM (SELECT o::text FROM cqrsflow_history_v1.eventless o
+		UNION ALL SELECT error FROM cqrsflow_meta.finished_jobs) AS texts (text) WHERE text LIKE '%Lovelace%'`)
+}
+
+func TestAnErasureRemovesATextThatIsStoredAtTheSameTime(t *testing.T) {
+	for name, statements := range map[string][2]string{
+		"rejection first":          {insertRejection, insertErasure},
+		"erasure before rejection": {insertErasure, insertRejection},
+		"job first":                {insertFinishedJob, insertErasure},
+		"erasure before job":       {insertErasure, insertFinishedJob},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := &oldDatabase{store: openMigratedStore(t)}
+			first := db.lock(t, statements[0])
+			ended := make(chan error, 1)
+			go func() {
+				_, err := db.store.Pool().Exec(t.Context(), statements[1])
+				ended <- err
+			}()
+			poll.Until(t, "the second statement waits or has ended", func() bool {
+				return len(ended) > 0 || count(t, db.store, `SELECT count(*) FROM pg_stat_activity
+					WHERE datname = current_database() AND wait_event = 'advisory'`) > 0
+			})
+
+			require.NoError(t, first.Commit(t.Context()))
+			require.NoError(t, <-ended)
+			assert.Zero(t, countTexts(t, db.store))
+		})
+	}
+}
+
+func TestAnErasureKeepsLaterMessagesAndThoseOfOtherTenants(t *testing.T) {
+	store := openMigratedStore(t)
+	pgtest.Exec(t, store.Pool(), insertErasure+`;
+		INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, tenant, command_id, kind, message, version,
+			replayed, recorded_time, partition, command_offset, outcome_offset, dead_lettered)
+		VALUES ('guest', 'g-1', 'acme', 'later', 2, 'Lovelace', 2, false, '2020-01-03', 0, 3, 3, false),
+			('guest', 'g-1', 'globex', 'other', 2, 'Lovelace', 2, false, '2020-01-01', 0, 4, 4, false)`)
+	assert.Equal(t, 2, countTexts(t, store))
+}
+
+func TestAnUpgradeRemovesTheTextsOfEarlierErasures(t *testing.T) {
+	files := history.Model{}.Migrations()
+	names, err := fs.Glob(files, "0000[123]_*.sql")
+	require.NoError(t, err)
+	released := fstest.MapFS{}
+	for _, name := range names {
+		text, err := fs.ReadFile(files, name)
+		require.NoError(t, err)
+		released[name] = &fstest.MapFile{Data: text}
+	}
+
+	config := postgres.Config{URL: pgtest.URL(t)}
+	require.NoError(t, postgres.Migrate(t.Context(), config, nextModel{files: released}))
+	store, err := postgres.Open(t.Context(), config)
+	require.NoError(t, err)
+	t.Cleanup(store.Close)
+	pgtest.Exec(t, store.Pool(), insertRejection+";"+insertFinishedJob+";"+insertErasure)
+	require.Equal(t, 2, countTexts(t, store))
+
+	require.NoError(t, postgres.Migrate(t.Context(), config, history.Model{}))
+	assert.Zero(t, countTexts(t, store))
+}
