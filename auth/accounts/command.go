@@ -224,5 +224,10 @@ func (c *userForgetCmd) Run(e *subcommand.Env) error {
 		if r.Again {
 			fmt.Fprintln(w, "The user had already been erased.")
 		}
+
+		fmt.Fprintln(w, "\nData can remain in these places:")
+		for _, remainder := range r.Remains {
+			fmt.Fprintf(w, "  %s\t%s\n", remainder.Place, remainder.Description)
+		}
 	})
 }

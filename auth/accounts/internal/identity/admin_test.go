@@ -174,6 +174,12 @@ func TestForget(t *testing.T) {
 		t.Errorf("the receipt is %s; Kafka has %s", r.text, f.kafka.eventTypes(id))
 	}
 
+	for _, place := range []string{"streams", "accounts-file", "postgres-files"} {
+		if !strings.Contains(r.text, `"place":"`+place+`"`) {
+			t.Errorf("got the receipt %s, want it to name the place %s", r.text, place)
+		}
+	}
+
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).expect(401, "refresh_token_invalid")
 	c.login(ada, goodPassword).expect(401, "invalid_credentials")
 	f.services[0].Wait()

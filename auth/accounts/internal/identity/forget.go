@@ -10,12 +10,33 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Receipt confirms that a user was erased, and when. Only the user's ID remains, in the log and in the audit table.
+// Receipt confirms that a user was erased, and when.
 type Receipt struct {
 	User     string    `json:"user"`
 	ErasedAt time.Time `json:"erasedAt"`
 	// Again reports that the user had already been erased.
 	Again bool `json:"again"`
+	// Remains is only for operators, because users cannot act on these places.
+	Remains []Remainder `json:"remains,omitempty" doc:"The places that can still have data of the user. Absent if users delete their own accounts."`
+}
+
+// Remainder is a place in which data of an erased user can still exist.
+type Remainder struct {
+	Place       string `json:"place" doc:"The kind of place."`
+	Description string `json:"description" doc:"What remains, and what removes it."`
+}
+
+var remainders = []Remainder{
+	{"user-id", "The user's ID and former roles stay in the events, and the ID in the audit table of the accounts."},
+	{
+		"streams", "The application's streams and read models can have data of the user. If its events have personal " +
+			"fields, the role api erases the subject with the user's ID next; `cqrsflow personal-data erase` " +
+			"returns the receipt of that erasure. Data in other fields stays.",
+	},
+	{"accounts-file", "The accounts file has the account until the next backup. Your copies of older files keep it."},
+	{"postgres-files", "PostgreSQL's files, write-ahead log and backups have the account until they are replaced."},
+	{"mails", "The mails that were sent to the user can be on your SMTP server."},
+	{"logs", "The roles' logs have the user's ID. Those of your proxies can have IP addresses."},
 }
 
 // forgetUser handles POST /v1/users/{id}/forget.
@@ -29,6 +50,7 @@ func (s *Service) forgetUser(c *call) error {
 		return err
 	}
 
+	receipt.Remains = remainders
 	return c.writeJSON(http.StatusOK, receipt)
 }
 

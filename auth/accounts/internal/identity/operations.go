@@ -372,7 +372,7 @@ func operationDocs() []apidoc.Operation {
 			Summary:  "Erase a user",
 			About:    "This is permanent, and can be repeated.",
 			Status:   200,
-			Response: Receipt{User: "7b46d1e2", ErasedAt: exampleTime},
+			Response: Receipt{User: "7b46d1e2", ErasedAt: exampleTime, Remains: remainders[:1]},
 			Problems: []string{"not_found"},
 		},
 	}
