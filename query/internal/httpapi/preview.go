@@ -3,13 +3,16 @@ package httpapi
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // Preview is GET /v1/{aggregates}/{id}/preview. It decides each command on the stream's state, and publishes nothing.
@@ -94,11 +97,30 @@ func (h *Handler) predictRejection(
 
 	command.ID = "preview"
 	command.RecordedTime = command.Time
-	if rejection, hasDecided := h.trials.decide(typ, variant, command, body, state); hasDecided {
-		return rejection
+	decided, hasDecided := h.trials.decide(typ, variant, command, body, state)
+	if !hasDecided {
+		decided = decisionOf(typ.Decide(command, body, state))
 	}
 
-	_, err = typ.Decide(command, body, state)
-	rejection, _ = errors.AsType[*event.Rejection](err)
+	if decided.erases && h.service.IsHeld(command.Tenant, reads.Stream{Type: typ, ID: command.Stream}, state) {
+		return &event.Rejection{Code: wire.CodeLegalHold, Message: "it would erase personal data that must be kept"}
+	}
+
+	rejection, _ = errors.AsType[*event.Rejection](decided.err)
 	return rejection
+}
+
+// decision is what a preview needs of a handler's result.
+type decision struct {
+	// erases is true if the events include Forgotten.
+	erases bool
+	err    error
+}
+
+func decisionOf(events []any, err error) decision {
+	isErasure := func(e any) bool {
+		_, isForgotten := e.(*cqrsflowv1.Forgotten)
+		return isForgotten
+	}
+	return decision{erases: err == nil && slices.ContainsFunc(events, isErasure), err: err}
 }

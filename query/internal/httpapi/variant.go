@@ -45,31 +45,32 @@ type trials struct {
 	stuck sync.Map
 }
 
-// decide returns the rejection of a command by a variant, or nil. It reports false if the default variant must decide,
-// because the variant is that one, is not registered, fails or does not return.
+// decide returns the decision of a variant. It reports false if the default variant must decide, because the variant is
+// that one, is not registered, fails or does not return.
 func (t *trials) decide(
 	typ *aggregates.Type, name string, command wire.Command, body, state any,
-) (_ *event.Rejection, hasDecided bool) {
+) (_ decision, hasDecided bool) {
 	key := [2]string{typ.Name, name}
 	variant, isRegistered := typ.Variant(name)
 	if _, isStuck := t.stuck.Load(key); isStuck || !isRegistered || variant.Name == typ.Variants()[0] {
-		return nil, false
+		return decision{}, false
 	}
 
+	var decided decision
 	done := usercode.Go(func() error {
-		_, err := variant.Decide(command, body, state)
-		return err
+		decided = decisionOf(variant.Decide(command, body, state))
+		return decided.err
 	})
 	select {
 	case err := <-done:
-		rejection, isRejection := errors.AsType[*event.Rejection](err)
-		return rejection, err == nil || isRejection
+		_, isRejection := errors.AsType[*event.Rejection](err)
+		return decided, err == nil || isRejection
 	case <-time.After(trialTimeout):
 		t.stuck.Store(key, true)
 		go func() {
 			<-done
 			t.stuck.Delete(key)
 		}()
-		return nil, false
+		return decision{}, false
 	}
 }

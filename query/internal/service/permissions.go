@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
@@ -89,6 +90,21 @@ func (s *Service) CanSendTo(
 		}), nil
 	})
 	return decision.Allowed
+}
+
+// IsHeld reports whether a legal hold forbids the erasure of an existing stream in the given state. As in the
+// processor, the policies are asked about the sender of ordinary erasures.
+func (s *Service) IsHeld(tenant string, stream reads.Stream, state any) bool {
+	return s.HasPolicies() && s.cfg.Access.Command(&policy.Request{
+		Principal:  principal.Principal{Kind: principal.Service, ID: personal.Service},
+		Command:    personal.ForgetType,
+		Tenant:     tenant,
+		Aggregate:  stream.Type.Name,
+		Stream:     stream.ID,
+		Exists:     true,
+		Attributes: stream.Type.Attributes(state),
+		Members:    stream.Type.MembersOf(stream.ID, state),
+	}).IsForbidden()
 }
 
 // callerFor returns the principal in ctx as policies see it for an action.
