@@ -12,10 +12,6 @@ import (
 // watchDatabase pauses the consumers with effects, and calls Config.OnDatabaseLoss, whenever PostgreSQL has been lost
 // or restored. The first check comes before any consumer of this process starts.
 func (g *Groups) watchDatabase(ctx context.Context) {
-	if len(g.cfg.NamesWithEffects) == 0 && len(g.cfg.OnDatabaseLoss) == 0 {
-		return
-	}
-
 	check := func(ctx context.Context) {
 		if err := g.checkDatabase(ctx); err != nil { // Other components report an outage of a server.
 			g.env.Log.Debug("cannot check whether PostgreSQL was lost", "error", err)
@@ -29,6 +25,7 @@ func (g *Groups) watchDatabase(ctx context.Context) {
 
 		return nil
 	})
+	g.env.Group.Go(lifecycle.Drain, "probes of the database", g.answerProbes)
 }
 
 // DatabaseAndPauseCheck is like pauseCheck, for a consumer whose progress is in PostgreSQL. Such a consumer must not
@@ -65,6 +62,11 @@ func isRecorded(identity postgres.Identity, state *consumerstate.State) bool {
 	return identity.ID == state.Database.ID && identity.SettledAt.Equal(state.Database.SettledAt)
 }
 
+// showsLoss reports whether a database is another one than the recorded one, or an earlier copy of it.
+func showsLoss(identity postgres.Identity, recorded consumerstate.Database) bool {
+	return recorded.ID != "" && (identity.ID != recorded.ID || identity.RenewedAt.Before(recorded.SettledAt))
+}
+
 // recordDatabase replaces the copy of the identity. If that copy shows a loss, it also pauses the consumers.
 func (g *Groups) recordDatabase(ctx context.Context) error {
 	g.recordingDatabase.Lock()
@@ -82,8 +84,7 @@ func (g *Groups) recordDatabase(ctx context.Context) error {
 	}
 
 	pauses := state.Pauses
-	known := state.Database
-	if known.ID != "" && (identity.ID != known.ID || identity.RenewedAt.Before(known.SettledAt)) {
+	if showsLoss(identity, state.Database) {
 		if err := g.markUnplaced(ctx); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -41,4 +42,40 @@ func TestTwoSystemsCannotShareALog(t *testing.T) {
 	s.must(t, "migrate")
 	useKeys(secret.GenerateText(regexp.MustCompile(`after-\w+`).FindString(refused.Stderr)))
 	s.start()
+}
+
+// Both systems have no keys and no name, so only their databases differ.
+func TestASecondDatabaseIsRefusedWhileTheFirstIsInUse(t *testing.T) {
+	s := newSystem(t)
+	first := s.Postgres
+	s.Postgres = harness.Database(t, s.serverURL, s.Prefix+"twin")
+	assert.Contains(t, s.run(t, "migrate").Stderr, "belongs to a running system with another database")
+	assert.NotContains(t, s.must(t, "consumer", "list"), "paused")
+
+	// The first database is lost, but its process keeps running, as in a rolling update to the new one.
+	harness.Exec(t, s.serverURL, "DROP DATABASE "+s.Prefix+" WITH (FORCE)")
+	s.must(t, "migrate")
+	require.True(t, s.process.Running())
+
+	s.process.Terminate(t)
+	harness.Exec(t, s.serverURL, "CREATE DATABASE "+s.Prefix) // for the cleanup
+	s.start()
+	s.requirePausedByLoss("PostgreSQL was lost")
+
+	s.Postgres = first
+	assert.Contains(t, s.run(t, "migrate").Stderr, "another database", "the new database has taken over")
+}
+
+func TestASystemWithAnotherNameIsRefusedWhileTheFirstIsStopped(t *testing.T) {
+	t.Parallel()
+	s := newStoppedSystem(t)
+	base := slices.Clip(s.Settings)
+	useName := func(name string) { s.Settings = append(base, "CQRSFLOW_SYSTEM="+name) }
+
+	useName("prod.shop")
+	s.must(t, "migrate")
+	useName("staging.shop")
+	assert.Contains(t, s.run(t, "migrate").Stderr, "belongs to the system prod.shop")
+	useName("prod.shop")
+	s.must(t, "migrate")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -83,6 +84,10 @@ func (a *App) checkTopics(
 
 	if !env.Local { // An embedded Kafka belongs to the data directory of this process.
 		states := consumerstate.New(env.Client, env.Kafka, env.Settings.General.Prefix)
+		if err := consumerserver.CheckSoleDatabase(ctx, env, states); err != nil {
+			return nil, err
+		}
+
 		if err := deployment.ClaimPrefix(ctx, env.Settings, states); err != nil {
 			return nil, err
 		}

@@ -50,7 +50,7 @@ type Settings struct {
 type General struct {
 	Prefix    string `key:"prefix" default:"cqrsflow" format:"prefix" help:"Prefix of the names of all topics, consumer groups, transactional IDs, PostgreSQL schemas and search indexes."`
 	Source    string `key:"source" format:"http" help:"Base URL of the ce_source header of events, such as https://shop.example. Set it if systems on several Kafka clusters use the same prefix. Defaults to the prefix."`
-	System    string `key:"system" format:"name" help:"Name of the system that this process belongs to, such as shop.prod. A role fails to start if a system with another name already processes commands under the same prefix."`
+	System    string `key:"system" format:"name" help:"Name of the system that this process belongs to, such as shop.prod. A role fails to start if a system with another name has used the same prefix."`
 	Data      string `key:"data" default:"./.cqrsflow" format:"output" help:"Directory for local data: the command processor's stores and, in dev, the embedded servers. Several processes can share it."`
 	LogLevel  string `key:"log.level" default:"info" dev:"warn" oneof:"debug,info,warn,error" help:"Lowest level of messages to log."`
 	LogFormat string `key:"log.format" default:"auto" oneof:"auto,text,json" help:"Format of log messages; auto is text on a terminal and JSON elsewhere."`

@@ -70,43 +70,54 @@ func CheckPrefix(ctx context.Context, settings *config.Settings, admin *kadm.Cli
 	return nil
 }
 
-// ClaimPrefix returns an error if the topics belong to a system that shares no signing key with this process, whether
-// or not that system is running. Otherwise it records the keys. A process without keys cannot be told apart.
+// ClaimPrefix returns an error if the topics belong to a system that has another name or shares no signing key with
+// this process, whether or not that system is running. Otherwise it records the name and the keys.
 func ClaimPrefix(ctx context.Context, settings *config.Settings, topic *consumerstate.Topic) error {
-	return checkOwner(settings, func(fingerprints []string) (consumerstate.Owner, error) {
-		return topic.Claim(ctx, fingerprints)
+	return checkOwner(settings, func(claim consumerstate.Claim) (*consumerstate.State, error) {
+		return topic.Claim(ctx, claim)
 	})
 }
 
 // CheckOwner is like ClaimPrefix, but records nothing.
 func CheckOwner(ctx context.Context, settings *config.Settings, topic *consumerstate.Topic) error {
-	return checkOwner(settings, func([]string) (consumerstate.Owner, error) {
-		state, err := topic.Read(ctx)
-		if err != nil {
-			return nil, err
-		}
-
-		return state.Owner, nil
-	})
+	return checkOwner(settings, func(consumerstate.Claim) (*consumerstate.State, error) { return topic.Read(ctx) })
 }
 
-func checkOwner(settings *config.Settings, ownerFor func(fingerprints []string) (consumerstate.Owner, error)) error {
+func checkOwner(settings *config.Settings, stateFor func(consumerstate.Claim) (*consumerstate.State, error)) error {
 	keys, err := settings.Principals.Keyring()
-	if keys == nil {
+	if err != nil {
 		return err
 	}
 
-	fingerprints := keys.Fingerprints()
-	owner, err := ownerFor(fingerprints)
-	if err != nil || owner.Admits(fingerprints) {
-		return err
+	var claim consumerstate.Claim
+	if keys != nil {
+		claim.Keys = keys.Fingerprints()
+	}
+	if name := settings.General.System; name != "" {
+		claim.Name = []string{name}
 	}
 
-	return fmt.Errorf("%w: the prefix %s belongs to a system with other keys in %s: give each system its own prefix "+
-		"with %s. If this process is part of that system, give it that system's keys; if you have replaced all of "+
-		"them, give the new key the ID %s",
-		event.ErrConfig, settings.General.Prefix, settings.Name("principal.keys"), settings.Name("prefix"),
-		signature.SuccessorID(owner[0]))
+	if len(claim.Keys)+len(claim.Name) == 0 {
+		return nil
+	}
+
+	owner, err := stateFor(claim)
+	switch {
+	case err != nil:
+		return err
+	case !owner.Name.Admits(claim.Name):
+		return fmt.Errorf("%w: the prefix %s belongs to the system %s: give each system its own prefix with %s. If "+
+			"this process is part of that system, set %s to %[3]s",
+			event.ErrConfig, settings.General.Prefix, owner.Name[0], settings.Name("prefix"), settings.Name("system"))
+	case !owner.Keys.Admits(claim.Keys):
+		return fmt.Errorf("%w: the prefix %s belongs to a system with other keys in %s: give each system its own "+
+			"prefix with %s. If this process is part of that system, give it that system's keys; if you have "+
+			"replaced all of them, give the new key the ID %s",
+			event.ErrConfig, settings.General.Prefix, settings.Name("principal.keys"), settings.Name("prefix"),
+			signature.SuccessorID(owner.Keys[0]))
+	}
+
+	return nil
 }
 
 // ReadModels is the database with the read models.

@@ -57,7 +57,10 @@ type State struct {
 	Pauses map[string]Pause
 	// Database is the zero value if no process has recorded a database.
 	Database Database
-	Owner    Owner
+	// IsProbed is true while a starting process asks whether that database is still in use.
+	IsProbed bool
+	// Keys has the fingerprints of all signing keys that the system has had, and Name has its name.
+	Keys, Name Owner
 	// Unplaced contains the subscribers that had no offsets in Kafka when PostgreSQL was lost, with that time.
 	Unplaced map[string]time.Time
 	problems map[string]problem
@@ -93,8 +96,14 @@ func (s *State) apply(record *kgo.Record) error {
 	if name, isUnplaced := strings.CutPrefix(string(record.Key), unplacedPrefix); isUnplaced {
 		set(s.Unplaced, name, record.Value)
 	}
-	if strings.HasPrefix(string(record.Key), claimPrefix) {
-		s.Owner = s.Owner.after(record.Value)
+	if strings.HasPrefix(string(record.Key), keysPrefix) {
+		s.Keys = s.Keys.after(record.Value)
+	}
+	if strings.HasPrefix(string(record.Key), namePrefix) {
+		s.Name = s.Name.after(record.Value)
+	}
+	if string(record.Key) == probeKey {
+		s.IsProbed = record.Value != nil
 	}
 	if string(record.Key) == databaseKey {
 		s.Database = Database{}
@@ -161,7 +170,9 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 		maps.Copy(state.problems, last.problems)
 		maps.Copy(state.stores, last.stores)
 		state.Database = last.Database
-		state.Owner = last.Owner
+		state.IsProbed = last.IsProbed
+		state.Keys = last.Keys
+		state.Name = last.Name
 		span.From = last.next
 	}
 
