@@ -116,7 +116,7 @@ func (g *Groups) subscriberStore(
 	runnerConfig.Purpose = personal.ForEffects
 	runnerConfig.FromEnd = spec.BeginAt == consumers.End
 	runnerConfig.CheckPause = g.DatabaseAndPauseCheck(spec.Name)
-	runnerConfig.IsUnplaced = g.unplacedCheck(spec.Name)
+	runnerConfig.UnplacedAt = g.unplacedCheck(spec.Name)
 	runnerConfig.BatchRecords = subscribers.BatchRecords
 
 	return subscribers.NewVersions(versions, subscribers.Subscriber{

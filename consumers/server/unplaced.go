@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -13,8 +14,8 @@ import (
 )
 
 // A subscriber with neither a checkpoint nor an offset looks new. But Kafka deletes the offsets of a group that has
-// been stopped for a week, and PostgreSQL can be lost at the same time. The process that notices the loss marks such
-// subscribers, which then wait for a seek instead of starting at their BeginAt.
+// been stopped for a week, and PostgreSQL can be lost or restored at the same time. The process that notices the loss
+// marks such subscribers, which then wait for a seek instead of starting at their BeginAt or at an outdated checkpoint.
 
 // markUnplaced marks the subscribers that have no offsets. Call it before a loss of PostgreSQL is recorded.
 func (g *Groups) markUnplaced(ctx context.Context) error {
@@ -41,19 +42,18 @@ func (g *Groups) markUnplaced(ctx context.Context) error {
 	return nil
 }
 
-// unplacedCheck returns the runner's Config.IsUnplaced for a subscriber.
-func (g *Groups) unplacedCheck(subscriber string) func(context.Context) (bool, error) {
-	return func(ctx context.Context) (bool, error) {
+// unplacedCheck returns the runner's Config.UnplacedAt for a subscriber.
+func (g *Groups) unplacedCheck(subscriber string) func(context.Context) (time.Time, error) {
+	return func(ctx context.Context) (time.Time, error) {
 		if err := g.checkDatabase(ctx); err != nil {
-			return false, err
+			return time.Time{}, err
 		}
 
 		state, err := g.States.Read(ctx)
 		if err != nil {
-			return false, err
+			return time.Time{}, err
 		}
 
-		_, isUnplaced := state.Unplaced[subscriber]
-		return isUnplaced, nil
+		return state.Unplaced[subscriber], nil
 	}
 }

@@ -88,14 +88,36 @@ func TestASubscriberThatHasLostAllItsProgressWaitsForASeek(t *testing.T) {
 	s.feed("before")
 	s.awaitDone(t, "before")
 	s.process.Terminate(t)
+	s.Postgres = harness.Database(t, s.serverURL, s.Prefix+"empty")
+	s.requireSeekAfterExpiry(t)
+}
 
-	// Kafka does the same after a week.
+func TestASubscriberWithAnOlderDumpAndNoOffsetsWaitsForASeek(t *testing.T) {
+	s := newSystem(t)
+	s.feed("dumped")
+	s.awaitDone(t, "dumped")
+	s.process.Terminate(t)
+	harness.Exec(t, s.serverURL, "CREATE DATABASE dump TEMPLATE "+s.Prefix)
+
+	s.start()
+	s.feed("before")
+	s.awaitDone(t, "before")
+	s.process.Terminate(t)
+
+	harness.Exec(t, s.serverURL, "DROP DATABASE "+s.Prefix+" WITH (FORCE)")
+	harness.Exec(t, s.serverURL, "ALTER DATABASE dump RENAME TO "+s.Prefix)
+	harness.Exec(t, s.Postgres, "UPDATE first_meta.identity SET id = gen_random_uuid()") // A dump has another OID.
+	s.requireSeekAfterExpiry(t)
+}
+
+// requireSeekAfterExpiry deletes the subscriber's offsets, as Kafka does after a week, and starts the system. The
+// subscriber must not handle the input "before" again.
+func (s *system) requireSeekAfterExpiry(t *testing.T) {
 	group := consumerinfo.GroupID(s.Prefix, subscriber.name, consumerinfo.EffectVersion)
 	poll.Until(t, "the offsets are deleted", func() bool {
 		deleted, err := kadm.NewClient(s.kafka).DeleteGroup(t.Context(), group)
 		return err == nil && deleted.Err == nil
 	})
-	s.Postgres = harness.Database(t, s.serverURL, s.Prefix+"empty")
 	s.start()
 	s.requirePausedByLoss("PostgreSQL was lost")
 	assert.Contains(t, s.must(t, "consumer", "list", subscriber.name), "consumer seek")

@@ -72,9 +72,9 @@ type Config struct {
 	// CheckPause has an effect only together with Once. It returns an error unless it has just confirmed that no
 	// operator has paused the consumer. By default, there are no pauses.
 	CheckPause func(context.Context) error
-	// IsUnplaced has an effect only together with Once. It reports whether a partition with neither a checkpoint nor a
-	// committed offset may have been processed, because both were lost. By default, it has not.
-	IsUnplaced func(context.Context) (bool, error)
+	// UnplacedAt has an effect only together with Once. It returns the last time at which the store was found to have
+	// lost progress while the group had no offsets, or zero. Any earlier event may have been processed.
+	UnplacedAt func(context.Context) (time.Time, error)
 	// NewLogs are the logs to which FromEnd does not apply, because all their events are new. During a rolling update,
 	// another process can append events to such a log before this runner has opened it.
 	NewLogs []string
@@ -157,8 +157,8 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	if c.IsUnplaced == nil {
-		c.IsUnplaced = func(context.Context) (bool, error) { return false, nil }
+	if c.UnplacedAt == nil {
+		c.UnplacedAt = func(context.Context) (time.Time, error) { return time.Time{}, nil }
 	}
 	if c.CheckPause == nil {
 		c.CheckPause = func(context.Context) error { return nil }

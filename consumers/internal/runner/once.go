@@ -143,6 +143,9 @@ func (r *Runner) findResumePoint(
 	switch {
 	case found && !isCurrentLog && log.recoveredAt == 0:
 		return resumePoint{next: stored.Next, isStored: true}, nil // checkForDataLoss reports the other topic
+	case isCurrentLog && committed.At < 0:
+		err := r.withoutOffset(ctx, p, &point)
+		return point, err
 	case isCurrentLog && (state.Copied || !hasLostProgress):
 		return point, nil
 	case state.Checkpoint > log.end:
@@ -175,13 +178,13 @@ func (r *Runner) findResumePoint(
 
 // withoutProgress completes the point of a partition that has neither a checkpoint nor a committed offset.
 func (r *Runner) withoutProgress(ctx context.Context, p readmodel.Partition, point *resumePoint, log logRange) error {
-	isUnplaced, err := r.cfg.IsUnplaced(ctx)
+	unplacedAt, err := r.cfg.UnplacedAt(ctx)
 	if err != nil {
 		return err
 	}
 
 	point.next = log.start
-	if isUnplaced {
+	if !unplacedAt.IsZero() {
 		point.firstValid = log.end
 		return r.markDoubt(ctx, p, point, log.end, "PostgreSQL was lost, and Kafka has no offsets of its group")
 	}
@@ -192,6 +195,24 @@ func (r *Runner) withoutProgress(ctx context.Context, p readmodel.Partition, poi
 	}
 
 	return nil
+}
+
+// withoutOffset completes the point of a partition that has a checkpoint, but no committed offset. Nothing then shows
+// whether the checkpoint of a restored database is outdated.
+func (r *Runner) withoutOffset(ctx context.Context, p readmodel.Partition, point *resumePoint) error {
+	unplacedAt, err := r.cfg.UnplacedAt(ctx)
+	if err != nil || unplacedAt.IsZero() {
+		return err
+	}
+
+	firstLater, err := partitionlog.Since(ctx, r.kafka.adm, p.Number, unplacedAt.UnixMilli(), p.Topic)
+	if err != nil || point.next >= firstLater[p.Topic] {
+		return err
+	}
+
+	point.isStored = false
+	return r.markDoubt(ctx, p, point, firstLater[p.Topic],
+		"PostgreSQL was restored to an earlier time, and Kafka has no offsets of its group")
 }
 
 // afterRecovery completes a point whose stored checkpoint refers to the log as it was before a loss. hasState is false
