@@ -54,6 +54,9 @@ type Config struct {
 	// Personal contains the names of the aggregate types and boundaries with personal data. Their commands and outcomes
 	// are kept for at most MaxPersonalRetention, and Apply shortens a longer retention. See personal.go.
 	Personal []string
+	// EventBytes is the maximum size of an event's body, with which Check and Verify compare the topics' limits. By
+	// default, they do not compare them.
+	EventBytes int64
 }
 
 // withDefaults returns a copy of the Config in which the zero fields have their default values.

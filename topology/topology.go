@@ -79,6 +79,8 @@ type Actual struct {
 	IsClosed bool
 	// KeepsPersonalData describes each setting that keeps erased personal data for longer than configured.
 	KeepsPersonalData []string
+	// TooSmall describes each topic that refuses records of Config.EventBytes.
+	TooSmall []Finding
 }
 
 // Check returns the existing topics by aggregate type. Every role calls it when it starts.
@@ -111,6 +113,7 @@ func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
 	found, err := seen.check(t.cfg.Prefix, t.aggregates)
 	for aggregate, actual := range found {
 		actual.KeepsPersonalData = t.cfg.findKeeping(seen, aggregate)
+		actual.TooSmall = t.cfg.findTooSmall(seen, aggregate)
 		found[aggregate] = actual
 	}
 

@@ -121,6 +121,8 @@ func (c Config) verify(seen *observed, aggregates []string) []Finding {
 				findings = append(findings, c.verifyTopic(aggregate, name, topicKind(kind), found)...)
 			}
 		}
+
+		findings = append(findings, c.findTooSmall(seen, aggregate)...)
 	}
 
 	return findings

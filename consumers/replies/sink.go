@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // model is a read model without tables, under whose name the progress is stored.
@@ -89,16 +90,14 @@ type writer struct {
 }
 
 func (w *writer) write(ctx context.Context, batch *readmodel.Batch) error {
-	records := make([]*kgo.Record, len(batch.Outcomes))
-	for i := range batch.Outcomes {
-		outcome := batch.Outcomes[i]
+	outcomes := slices.Clone(batch.Outcomes)
+	for i := range outcomes {
+		outcome := &outcomes[i]
 		// No erasure reaches the reply topic.
 		if slices.Contains(w.personalLogs, batch.Partition.Aggregate) && outcome.HasApplicationText() {
 			outcome.Message = ""
 			outcome.Fields = nil
 		}
-
-		records[i] = record.Reply(&outcome, w.topic)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
@@ -107,13 +106,53 @@ func (w *writer) write(ctx context.Context, batch *readmodel.Batch) error {
 	defer w.mu.Unlock()
 	err := w.connectLocked(ctx)
 	if err == nil {
-		err = w.client.ProduceSync(ctx, records...).FirstErr()
+		err = w.produceLocked(ctx, outcomes)
 	}
 	if err != nil {
 		w.closeLocked()
 	}
 
 	return err
+}
+
+// produceLocked writes the replies to the outcomes. If the topic refuses some for their size, it writes these in two
+// halves, and a single one without its texts.
+func (w *writer) produceLocked(ctx context.Context, outcomes []wire.Outcome) error {
+	records := make([]*kgo.Record, len(outcomes))
+	for i := range outcomes {
+		records[i] = record.Reply(&outcomes[i], w.topic)
+	}
+
+	results := w.client.ProduceSync(ctx, records...)
+	err := results.FirstErr()
+	if !kafkaclient.IsTooLarge(err) {
+		return err
+	}
+
+	if len(outcomes) == 1 {
+		outcomes[0].Message = ""
+		outcomes[0].Fields = nil
+		return w.client.ProduceSync(ctx, record.Reply(&outcomes[0], w.topic)).FirstErr()
+	}
+
+	hasFailed := map[*kgo.Record]bool{}
+	for _, result := range results {
+		hasFailed[result.Record] = result.Err != nil
+	}
+
+	var unwritten []wire.Outcome
+	for i, rec := range records {
+		if hasFailed[rec] {
+			unwritten = append(unwritten, outcomes[i])
+		}
+	}
+
+	middle := len(unwritten) / 2
+	if err := w.produceLocked(ctx, unwritten[:middle]); err != nil {
+		return err
+	}
+
+	return w.produceLocked(ctx, unwritten[middle:])
 }
 
 // connectLocked also checks the topic, so that a missing topic or ACL gets an error that says what to do.

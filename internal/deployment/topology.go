@@ -149,6 +149,10 @@ func (c TopicCheck) verify(ctx context.Context) error {
 	c.warnAboutPartitions(found)
 
 	for _, name := range names {
+		for _, finding := range found[name].TooSmall {
+			c.Log.Warn(finding.Message)
+		}
+
 		for _, problem := range found[name].KeepsPersonalData {
 			if !c.Local { // The embedded Kafka deletes nothing, whatever the settings are.
 				c.Log.Warn(problem + "; run `cqrsflow topology apply`")

@@ -11,7 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -68,8 +70,16 @@ func (c *commandTarget) unreadable() []string { return nil }
 // await returns at once, because cqrsflow's own topics do not change.
 func (c *commandTarget) await(context.Context) error { return nil }
 
-// rejection returns nil. The topics accept every command that deriveCommands returns, unless they are misconfigured.
-func (c *commandTarget) rejection(error) error { return nil }
+// rejection recognizes only a refusal for size, because the topics have no other reason to reject a single command.
+func (c *commandTarget) rejection(err error) error {
+	refused, isRefused := errors.AsType[*txn.RecordError](err)
+	if !isRefused || !kafkaclient.IsTooLarge(refused) {
+		return nil
+	}
+
+	return fmt.Errorf("%w: the commands that it caused are larger than max.message.bytes of the topic %s",
+		event.ErrInvalid, refused.Topic)
+}
 
 func (c *commandTarget) records(enc *record.Encoder, e *sourceEvent, wanted selection) ([]*kgo.Record, error) {
 	caused, err := c.reactor.deriveCommands(e)

@@ -425,7 +425,7 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 			for _, part := range topic.Partitions {
 				rp := kmsg.NewProduceResponseTopicPartition()
 				rp.Partition = part.Partition
-				rp.ErrorCode = kerr.MessageTooLarge.Code
+				rp.ErrorCode = kerr.InvalidRecord.Code
 				rt.Partitions = append(rt.Partitions, rp)
 				hit = true
 			}

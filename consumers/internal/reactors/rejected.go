@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
@@ -36,6 +37,12 @@ func (t *transactor) isolateRejected(ctx context.Context, tx *transaction, failu
 		}
 
 		return true
+	}
+
+	refused, isRefused := errors.AsType[*txn.RecordError](failure)
+	if isRefused && kafkaclient.IsTooLarge(refused) && slices.Contains(t.reactor.deadLetterTopics(), refused.Topic) {
+		t.limit.set(tx.deadLettered / 2)
+		return tx.deadLettered > 1
 	}
 
 	reason := t.target.rejection(failure)

@@ -23,6 +23,7 @@ func (c *Catalog) TopologyConfig(settings *config.Settings) topology.Config {
 		BuiltIn:          c.BuiltIn,
 		Layouts:          c.Layouts(),
 		Personal:         c.PersonalLogs(),
+		EventBytes:       int64(settings.Processor.EventBytes),
 	}
 }
 

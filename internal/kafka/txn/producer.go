@@ -187,7 +187,7 @@ func (p *producer) write(ctx context.Context, records []*kgo.Record) error {
 		}
 
 		record.Offset = Unwritten
-		firstFailure.Do(func() { recordErr = fmt.Errorf("%s/%d: %w", record.Topic, record.Partition, err) })
+		firstFailure.Do(func() { recordErr = &RecordError{Topic: record.Topic, Partition: record.Partition, Err: err} })
 	}
 	pending.Add(len(records))
 	for _, record := range records {

@@ -29,6 +29,8 @@ type Transaction struct {
 	open bool
 	// minimums contains the offsets from CommitAtLeast and Recommit.
 	minimums []kadm.Offset
+	// batchBytes is the limit from LimitBatches, or 0.
+	batchBytes int
 	// member is the membership with which the offsets are committed.
 	member membership
 	// receipts lists the written records by their input. metadata is committed with the offsets.
@@ -104,7 +106,7 @@ func (t *Transaction) Flush(ctx context.Context) error {
 		return categorize("register the partitions of a transaction", err)
 	}
 
-	if err := t.producer.write(ctx, s.records); err != nil {
+	if err := t.write(ctx, s.records); err != nil {
 		return categorize("write the records of a transaction", err)
 	}
 

@@ -8,6 +8,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
+// maxTextBytes is the length to which the texts of an outcome are truncated.
+const maxTextBytes = 2 << 10
+
 // attachState sets the outcome's version, and its state if the command requests the state.
 func (h *commandHandler) attachState(part *partition, cmd *wire.Command, stream *loadedStream, outcome *wire.Outcome) {
 	outcome.Version = stream.Version
@@ -23,9 +26,17 @@ func fieldsOf(r *event.Rejection) []event.FieldError {
 }
 
 // trimOutcome drops optional parts of an outcome until it fits into maxBytes. It drops first the bodies of events, then
-// the states of other streams, then the state of the command's stream.
+// the states of other streams, then the state of the command's stream, then the field errors after the first.
 func trimOutcome(outcome *wire.Outcome, maxBytes int) {
 	size := 0
+	for i, field := range outcome.Fields {
+		size += min(len(field.Field), maxTextBytes) + min(len(field.Message), maxTextBytes)
+		if size > maxBytes {
+			outcome.Fields = outcome.Fields[:max(i, 1)]
+			break
+		}
+	}
+
 	for _, ref := range outcome.Events {
 		size += len(ref.Type) + len(ref.Aggregate) + len(ref.Stream) + refSize
 	}
@@ -69,10 +80,9 @@ func trimOutcome(outcome *wire.Outcome, maxBytes int) {
 // truncateText limits the length of a text in an outcome. If the broker rejected the outcome as too large, the command
 // would be decided again and again.
 func truncateText(s string) string {
-	const limit = 2 << 10
-	if len(s) <= limit {
+	if len(s) <= maxTextBytes {
 		return s
 	}
 
-	return strings.ToValidUTF8(s[:limit], "") + "…"
+	return strings.ToValidUTF8(s[:maxTextBytes], "") + "…"
 }

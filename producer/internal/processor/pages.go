@@ -57,7 +57,8 @@ type windowProgress struct {
 // accepted after the current round began. It writes them if they complete a page.
 func (p *partition) advanceWindow(emit emit) error {
 	progress := &p.overlay.round.window
-	next, isComplete, err := p.store.FillPage(&progress.page, progress.next, p.round.lastMarker.GetCommandOffset())
+	minOffset := p.round.lastMarker.GetCommandOffset()
+	next, isComplete, err := p.store.FillPage(&progress.page, progress.next, minOffset, p.limits.pageBytes)
 	progress.next = next
 	if err != nil || !isComplete || len(progress.page.Commands) == 0 {
 		return err

@@ -30,6 +30,8 @@ type limits struct {
 	roundEvents    int64
 	roundAge       time.Duration
 	roundStep      int
+	// pageBytes is the maximum size of a page in the snapshots topic if the log has a sizeLimit, and otherwise 0.
+	pageBytes int
 }
 
 // partition is a partition of an aggregate type or a boundary, with its local store, its cache, and its overlay,

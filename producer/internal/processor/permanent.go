@@ -43,7 +43,7 @@ func (p *partition) findAccepted(key store.CommandKey, id string) (*store.Accept
 
 // writePermanentPage writes the next page of the current snapshot round, and reports whether there was one.
 func (p *partition) writePermanentPage(emit emit) (bool, error) {
-	page, err := p.store.UnwrittenPage(p.round.marker.PermanentCount)
+	page, err := p.store.UnwrittenPage(p.round.marker.PermanentCount, p.limits.pageBytes)
 	if err != nil || len(page.Commands) == 0 {
 		return false, err
 	}

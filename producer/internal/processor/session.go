@@ -32,9 +32,6 @@ const (
 	// poll).
 	refetchWait = 3 * time.Millisecond
 	largeBatch  = 500
-	// recordOverhead is the space in bytes for a record's key, its headers and the batch header, in addition to the
-	// largest body.
-	recordOverhead = 64 << 10
 	// abortPause is the pause after an aborted transaction. It grows quadratically with further aborts, up to a second.
 	abortPause = 10 * time.Millisecond
 )
@@ -116,7 +113,7 @@ func (w *worker) sessionConfig(sessionCtx context.Context, offsets kadm.TopicsSe
 			kgo.RebalanceTimeout(cfg.TransactionTimeout + rejoinTimeout),
 			kgo.WithHooks(groupErrorHook{w, sessionCtx}),
 		},
-		Producer: []kgo.Opt{kgo.ProducerBatchMaxBytes(int32(max(1<<20, cfg.EventBytes+recordOverhead)))},
+		Producer: []kgo.Opt{kgo.ProducerBatchMaxBytes(int32(cfg.producerBatchBytes()))},
 		Group:    cfg.group,
 		ID:       w.id,
 		Timeout:  cfg.TransactionTimeout,

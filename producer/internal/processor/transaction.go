@@ -88,6 +88,7 @@ func (w *worker) transaction(
 		w.log.Warn("a transaction was aborted", "commands", len(t.outcomes), "why", failure)
 	}
 
+	w.learnSizeLimit(ctx, failure, t.touched...)
 	return false, t.abort(ctx, sessionCtx)
 }
 
@@ -153,6 +154,7 @@ func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 	if !slices.Contains(t.touched, owned) { // a poll can return a partition twice
 		t.touched = append(t.touched, owned)
 		owned.part.begin()
+		t.observeSizeLimit(owned.part)
 		// If the group's offset has expired, the consumer starts with commands that were decided long ago.
 		t.kafka.CommitAtLeast(fetched.Topic, fetched.Partition, owned.next)
 		bytesBefore := w.output.bytes
@@ -317,7 +319,8 @@ func (w *worker) runSnapshotTransaction(
 	}
 
 	w.log.Warn("a snapshot round was interrupted; it continues later", "partition", part.String(), "error", failure)
-	if part.damaged {
+	// The round must begin anew with a lower limit, because its unfinished page may be too large already.
+	if w.learnSizeLimit(ctx, failure, owned) || part.damaged {
 		w.restoreAgain(sessionCtx, t.consumer, owned)
 	}
 
@@ -327,6 +330,7 @@ func (w *worker) runSnapshotTransaction(
 // writeSnapshots writes and commits the next snapshots of the partition's round.
 func (t *transaction) writeSnapshots(ctx context.Context, owned *ownedPartition) error {
 	owned.part.begin()
+	t.observeSizeLimit(owned.part)
 	hasRecords := false
 	err := owned.part.advanceRound(time.Now(), idleStepSnapshots, func(r *kgo.Record) {
 		hasRecords = true

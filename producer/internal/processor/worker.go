@@ -35,6 +35,8 @@ type worker struct {
 	batchLimit int
 	// output is how many commands the last transaction had, and the bytes and keys they wrote (see resizeBatch).
 	output struct{ commands, bytes, keys int }
+	// sizeLimits contains the limits of the logs whose records Kafka has refused, by name (see size.go).
+	sizeLimits map[string]sizeLimit
 	// readBack is the check of the last committed transaction, or nil.
 	readBack *readBack
 	// formerMemberID is the worker's member ID in its last session.
@@ -72,6 +74,7 @@ func newWorker(p *Processor, index int) *worker {
 		p:          p,
 		id:         p.cfg.group + "-" + p.cfg.Instance + "-" + strconv.Itoa(index),
 		batchLimit: p.cfg.BatchRecords,
+		sizeLimits: map[string]sizeLimit{},
 	}
 	w.log = p.cfg.Logger.With("worker", index)
 	w.enc.Format = p.cfg.Format

@@ -103,7 +103,9 @@ func New(ctx context.Context, cfg Config) (*KafkaTransport, error) {
 		return nil, fmt.Errorf("%w: publisher: Kafka and Aggregates are required", event.ErrConfig)
 	}
 
+	var sizeLimits map[string]int // set before the first command is sent
 	client, err := kafkaclient.New(append(slices.Clip(cfg.Kafka),
+		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 { return batchBytes(sizeLimits[topic]) }),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		kgo.MaxBufferedRecords(max(cfg.InFlight, 1)*2),
@@ -151,6 +153,7 @@ func New(ctx context.Context, cfg Config) (*KafkaTransport, error) {
 		t.partitions = int32(len(detail.Partitions))
 	}
 
+	sizeLimits = kafkaclient.SizeLimits(ctx, client, names...)
 	if cfg.ReplyTopic != "" {
 		if _, err := foreigntopic.Describe(ctx, client, cfg.ReplyTopic, foreigntopic.Read); err != nil {
 			client.Close()
@@ -161,6 +164,20 @@ func New(ctx context.Context, cfg Config) (*KafkaTransport, error) {
 	p.lifetime, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	go p.run()
 	return p, nil
+}
+
+// batchBytes returns the size of the batches for a topic with a max.message.bytes, which is 0 if it is unknown. Kafka
+// refuses a whole batch, whereas the client refuses only the command that is too large.
+func batchBytes(topicLimit int) int32 {
+	const (
+		clientDefault = 1_000_012
+		minBytes      = 512 // the client's minimum; a closed topic has a lower limit, until it is opened again
+	)
+	if topicLimit < minBytes {
+		return clientDefault
+	}
+
+	return int32(min(topicLimit, clientDefault))
 }
 
 var errClosed = errors.New("the publisher is closed")

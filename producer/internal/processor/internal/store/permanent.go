@@ -109,8 +109,8 @@ func (s *Store) Permanent(key CommandKey) (accepted Accepted, ok bool, err error
 }
 
 // UnwrittenPage returns the first entries before the number end that the snapshots topic may lack. The page is empty if
-// there are none.
-func (s *Store) UnwrittenPage(end int64) (page PermanentPage, err error) {
+// there are none. maxBytes is as for FillPage.
+func (s *Store) UnwrittenPage(end int64, maxBytes int) (page PermanentPage, err error) {
 	isDamaged := false
 	err = s.scan(unwrittenKey(0), unwrittenKey(end+1), func(key, value []byte) bool {
 		if isDamaged = len(value) < numberLen; isDamaged {
@@ -121,7 +121,7 @@ func (s *Store) UnwrittenPage(end int64) (page PermanentPage, err error) {
 		first := int64(binary.BigEndian.Uint64(value))
 		if len(page.Commands) == 0 {
 			page.First = first
-		} else if first != page.End || len(page.Commands)+len(value) > pageBytes {
+		} else if first != page.End || len(page.Commands)+len(value) > limitPage(maxBytes) {
 			return false
 		}
 

@@ -38,7 +38,7 @@ func addPermanent(t testing.TB, s *Store, cp *Checkpoint, count int) {
 // takePages returns the unwritten pages, and marks them as written.
 func takePages(t testing.TB, s *Store, cp Checkpoint) (pages []PermanentPage) {
 	for {
-		page, err := s.UnwrittenPage(cp.Permanent.Count)
+		page, err := s.UnwrittenPage(cp.Permanent.Count, 0)
 		require.NoError(t, err)
 		if len(page.Commands) == 0 {
 			return pages

@@ -263,14 +263,17 @@ func EpochStart(epoch int64) Cursor { return appendEpoch(nil, epoch) }
 
 // FillPage adds the next commands whose offset is at least minOffset to a page. next is the position at which to
 // continue, or nil at the end of the window. isComplete is false if the next call can add more commands to the page. A
-// complete page may be empty.
-func (s *Store) FillPage(page *Page, from Cursor, minOffset int64) (next Cursor, isComplete bool, err error) {
+// complete page may be empty. Unless maxBytes is 0, it lowers the size of the page.
+func (s *Store) FillPage(
+	page *Page, from Cursor, minOffset int64, maxBytes int,
+) (next Cursor, isComplete bool, err error) {
+	maxBytes = limitPage(maxBytes)
 	seen := 0
 	isComplete = true
 	err = s.scan(from, []byte{kindAccepted + 1}, func(key, value []byte) bool {
 		epoch := epochIn(key)
 		seen++
-		fits := len(page.Commands) == 0 || (epoch == page.Epoch && len(page.Commands)+len(value) <= pageBytes)
+		fits := len(page.Commands) == 0 || (epoch == page.Epoch && len(page.Commands)+len(value) <= maxBytes)
 		if seen > pageScan || !fits {
 			next = bytes.Clone(key)
 			isComplete = !fits
@@ -289,6 +292,15 @@ func (s *Store) FillPage(page *Page, from Cursor, minOffset int64) (next Cursor,
 		return true
 	})
 	return next, isComplete, err
+}
+
+// limitPage returns the size of a page that may have maxBytes. 0 means no limit.
+func limitPage(maxBytes int) int {
+	if maxBytes == 0 {
+		return pageBytes
+	}
+
+	return min(maxBytes, pageBytes)
 }
 
 // appendPageEntry appends a command to the commands of a page.
