@@ -96,7 +96,7 @@ func TestRepliesAndRefusals(t *testing.T) {
 		s.Must(t, "projection", "rebuild", "--all")
 
 		assert.Equal(t, []string{"acme/b accepted 1", "acme/b conflict 0"}, s.replies(t, acmeTopic))
-		assert.Equal(t, []string{"zenith/denied denied 0"}, s.replies(t, zenithTopic))
+		assert.Equal(t, []string{"acme/forged denied 0", "zenith/denied denied 0"}, s.replies(t, zenithTopic))
 	})
 
 	t.Run("an unverified command is not listed under the tenant that it claims", func(t *testing.T) {
@@ -148,7 +148,9 @@ func (s system) replies(t *testing.T, topic string) (all []string) {
 		reply, err := record.ParseReply(rec)
 		assert.Equal(t, reply.Kind == event.Accepted, reply.Message == "", "only a refusal has a message: %+v", reply)
 		if reply.Kind == event.Denied {
-			assert.Contains(t, reply.Message, "may not do")
+			want := map[event.StreamID]string{"denied": "may not do", "forged": "does not belong to the tenant"}
+			assert.Contains(t, want, reply.Stream)
+			assert.Contains(t, reply.Message, want[reply.Stream])
 		}
 
 		all = append(all, fmt.Sprintf("%s %s %d", rec.Key, reply.Kind, reply.Version))

@@ -189,11 +189,20 @@ func (s Services) Verify(
 	}
 
 	if err := sender.Check(c); err != nil {
-		return principal.Principal{}, err
+		return principal.Principal{}, &ClaimError{Signer: sender.Principal, Err: err}
 	}
 
 	return sender.Principal, nil
 }
+
+// ClaimError is an error of [Service.Check] for a command whose signature is valid.
+type ClaimError struct {
+	Signer principal.Principal
+	Err    error
+}
+
+func (e *ClaimError) Error() string { return e.Err.Error() }
+func (e *ClaimError) Unwrap() error { return e.Err }
 
 // parseServiceHeader parses a header that ServiceKey.header has written.
 func parseServiceHeader(value string) (serviceHeader, error) {

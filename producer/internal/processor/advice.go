@@ -49,12 +49,17 @@ func (h *commandHandler) isPermittedWithoutTime(
 }
 
 // adviseOnInvalid extends the message of an invalid command from another program. isParsed is false if the headers or
-// the key are malformed, in which case the message already has the remedy.
+// the key are malformed, in which case the message already has the remedy, but the outcome may lack the sent ID.
 func (h *commandHandler) adviseOnInvalid(
 	part *partition, rec *kgo.Record, contentType string, isParsed bool, outcome *wire.Outcome,
 ) {
+	if !isParsed {
+		echoInvalidID(rec, outcome)
+		return
+	}
+
 	cmd := &h.scratch.command
-	if outcome.Kind != event.Invalid || !isParsed || !h.scratch.sender.isOtherProgram(cmd) {
+	if outcome.Kind != event.Invalid || !h.scratch.sender.isOtherProgram(cmd) {
 		return
 	}
 

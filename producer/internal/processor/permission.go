@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
@@ -167,6 +168,10 @@ func (h *commandHandler) verifySender(
 	contentType string,
 	now time.Time,
 ) error {
+	if !record.IsSignature(cmd.Auth) && h.denyInherited(part, rec, cmd) {
+		return nil
+	}
+
 	if service := h.auth.trusted.ServiceOf(part.typ.Name); service != nil && cmd.OmitsAuth {
 		h.attributeTo(service, cmd)
 		return nil
@@ -178,11 +183,7 @@ func (h *commandHandler) verifySender(
 	received := receivedAt(rec, now)
 	switch {
 	case signature.HasServiceKey(cmd):
-		signer.principal, signer.verifyErr = h.auth.services.Verify(topic, cmd, contentType, rec.Value, received)
-		signer.signed = signer.verifyErr == nil
-		signer.isExternal = true
-		signer.service = signer.principal.OutsideTenant().ID
-		signer.reactor = false
+		*signer = h.verifyService(topic, rec, cmd, contentType, received)
 	case h.auth.keys != nil && cmd.Auth != "":
 		message := signature.MessageOf(topic, cmd, contentType, rec.Value)
 		signer.principal, signer.verifyErr = h.auth.keys.Verify([]byte(cmd.Auth), &message, received)
