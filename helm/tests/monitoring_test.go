@@ -22,6 +22,7 @@ func metrics(t *testing.T) map[string]bool {
 	for _, file := range []string{
 		"producer/server/metrics.go",
 		"producer/server/disk.go",
+		"producer/server/backlog.go",
 		"producer/server/stores.go",
 		"consumers/server/collector.go",
 		"consumers/server/metrics.go",

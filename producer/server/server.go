@@ -51,7 +51,9 @@ func Start(ctx context.Context, env *process.Env, role Config) error {
 		return err
 	}
 
-	if err := env.Register(append(measured.collectors(), diskCollector{space: proc.DiskSpace})...); err != nil {
+	collectors := append(measured.collectors(),
+		diskCollector{space: proc.DiskSpace}, backlogCollector{oldest: proc.OldestUndecided})
+	if err := env.Register(collectors...); err != nil {
 		return err
 	}
 

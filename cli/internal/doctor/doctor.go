@@ -142,8 +142,8 @@ func (c *checker) checkSettings(_ context.Context, d *Diagnosis) error {
 	return c.program.Check(c.settings, false)
 }
 
-// checkKafka checks the login, the supported requests, the permissions, the racks, the topics and the recorded
-// schemas.
+// checkKafka checks the login, the supported requests, the permissions, the racks, the topics, the recorded schemas
+// and the open transactions.
 func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err error) {
 	if !c.usesServer("kafka.brokers") {
 		return nil
@@ -200,6 +200,7 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 		return err
 	}
 
+	checkTransactions(ctx, c.client, c.settings.General.Prefix, c.program.Names(), time.Now(), diagnosis)
 	if err := deployment.CheckPrefix(ctx, c.settings, admin, c.log); err != nil {
 		return err
 	}

@@ -28,6 +28,13 @@ CqrsflowCommandsTimedOut:
   severity: critical
   summary: '{{ "commands to {{ $labels.aggregate }} get no response" }}'
   runbook: commands-timed-out
+# Unlike CqrsflowCommandsTimedOut, this needs no caller who waits, so it also covers programs that publish to Kafka.
+CqrsflowCommandsWaiting:
+  expr: max by (namespace, aggregate) (cqrsflow_command_backlog_age_seconds) > 60
+  for: 2m
+  severity: critical
+  summary: '{{ "a command to {{ $labels.aggregate }} has been waiting for {{ $value | humanizeDuration }}" }}'
+  runbook: commands-timed-out
 # A consumer that an operator has paused raises no other alert. One that a loss has paused also counts as failing.
 CqrsflowConsumerPaused:
   expr: max by (namespace, consumer, kind) (cqrsflow_consumer_paused) > 0

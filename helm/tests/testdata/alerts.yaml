@@ -110,6 +110,14 @@ tests:
           - {labels: '{alertname="CqrsflowGatewayErrors",route="b"}', value: 1}
           - {labels: '{alertname="CqrsflowGatewaySlow",route="b"}', value: 1}
           - {labels: '{alertname="CqrsflowRestoresSlow"}', value: 1}
+  - name: the commands of one log wait, and those of another wait only for each checkpoint of their sender
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_command_backlog_age_seconds{namespace="n",pod="c-0",aggregate="order"}', values: '0+30x12'}
+      - {series: 'cqrsflow_command_backlog_age_seconds{namespace="n",pod="c-1",aggregate="order"}', values: '0x12'}
+      - {series: 'cqrsflow_command_backlog_age_seconds{namespace="n",pod="c-0",aggregate="customer"}', values: '0 30 60 90 0 30 60 90 0 30 60 90 0'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, aggregate) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 5m30s, exp_samples: [{labels: '{alertname="CqrsflowCommandsWaiting",aggregate="order"}', value: 1}]}
   - name: a long warm-up is only a warning
     interval: 30s
     input_series:

@@ -27,6 +27,8 @@ type fetcher struct {
 	leader    int32 // the ID of the partition's leader, or unknownLeader
 	// leaderEpoch makes a former leader reject the fetch. Otherwise it would respond as a follower, which can lag.
 	leaderEpoch int32
+	// uncommitted makes the responses include open transactions.
+	uncommitted bool
 }
 
 const (
@@ -122,8 +124,11 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (fetched response
 	// The partition's limit must be reached first, because kfake, the embedded Kafka, omits the aborted transactions if
 	// a response reaches MaxBytes.
 	req.MaxBytes = 2 * fetchBytes
-	req.IsolationLevel = 1 // read committed
-	req.SessionEpoch = -1  // no fetch session
+	req.SessionEpoch = -1 // no fetch session
+	if !f.uncommitted {
+		req.IsolationLevel = 1 // read committed
+	}
+
 	topic := kmsg.NewFetchRequestTopic()
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.Partition = f.partition

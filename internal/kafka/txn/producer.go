@@ -83,6 +83,10 @@ func (p *producer) connect(ctx context.Context) error {
 	p.kill = kill
 	if _, _, err := client.ProducerID(ctx); err != nil {
 		p.stop()
+		if errors.Is(err, kerr.ConcurrentTransactions) || errors.Is(err, context.DeadlineExceeded) {
+			err = fmt.Errorf("%w; if the brokers cannot finish its last transaction, %s", err, brokerHint)
+		}
+
 		return fmt.Errorf("%w: initialize the transactional ID %s: %w", event.ErrUnavailable, p.id, err)
 	}
 
@@ -201,7 +205,8 @@ func (p *producer) write(ctx context.Context, records []*kgo.Record) error {
 
 	pending.Wait()
 	if flushErr != nil {
-		return fmt.Errorf("the brokers did not acknowledge all of them in time: %w", flushErr)
+		return fmt.Errorf("the brokers did not acknowledge all of them in time: %w; if no transaction succeeds, %s",
+			flushErr, brokerHint)
 	}
 
 	return recordErr

@@ -38,6 +38,7 @@ type Processor struct {
 	evidence readerEvidence
 	stores   *store.Pool
 	budget   budget
+	backlog  backlog
 	workers  []*worker
 	// standby follows the partitions of other processes. It is nil without Config.Follow, and while work is suspended.
 	standby atomic.Pointer[standby]
@@ -85,6 +86,7 @@ func NewProcessor(cfg Config) (*Processor, error) {
 		diskFilled: make(chan struct{}, 1),
 	}
 	p.stores.OnDiskFull = p.onDiskFull
+	p.backlog.loggedAt = map[topicPartition]time.Time{}
 	p.budget.bytes = int64(cfg.CacheBytes)
 	p.mu.ids = maps.Clone(cfg.TopicIDs)
 	if p.mu.ids == nil {
@@ -111,6 +113,7 @@ func (p *Processor) Run(ctx context.Context) error {
 	wg.Go(func() { p.workUnlessSuspended(ctx) })
 	wg.Go(func() { p.watchReaders(ctx) })
 	wg.Go(func() { p.watchDisk(ctx) })
+	wg.Go(func() { p.watchBacklog(ctx) })
 	if slices.ContainsFunc(p.cfg.Types, func(t *aggregates.Type) bool { return t.Personal }) {
 		wg.Go(func() { p.sweepStores(ctx) })
 	}
