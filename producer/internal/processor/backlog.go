@@ -55,8 +55,8 @@ func (p *Processor) watchBacklog(ctx context.Context) {
 	}
 }
 
-// checkBacklog updates OldestUndecided, and logs the open transactions that commands wait for. A partition that cannot
-// be read does not hide the others.
+// checkBacklog updates OldestUndecided, logs the open transactions that commands wait for, and reports gaps. A
+// partition that cannot be read does not hide the others.
 func (p *Processor) checkBacklog(ctx context.Context, now time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
 	defer cancel()
@@ -73,6 +73,7 @@ func (p *Processor) checkBacklog(ctx context.Context, now time.Time) error {
 	for _, span := range spans {
 		first, readErr := partitionlog.FirstUnread(ctx, p.admin, span)
 		err = errors.Join(err, readErr)
+		p.reportGap(span, first)
 		if first.Exists {
 			log := p.types[span.Topic].Name
 			oldest[log] = max(oldest[log], now.Sub(first.Time))

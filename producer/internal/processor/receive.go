@@ -63,6 +63,10 @@ func (w *worker) serve(ctx, sessionCtx context.Context, sess *txn.Session) error
 			return err
 		}
 
+		if err := w.skipGaps(ctx, sessionCtx, sess); err != nil {
+			return err
+		}
+
 		if roundPartition != nil {
 			if err := w.runSnapshotTransaction(ctx, sessionCtx, sess, roundPartition, idle); err != nil {
 				return err
@@ -78,7 +82,7 @@ func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Durat
 	w.mu.Lock()
 	w.mu.wake = cancel
 	renew := w.mu.renew
-	if torn, _ := w.findTornLocked(); torn != nil || w.mu.unconfirmed {
+	if torn, _ := w.findTornLocked(); torn != nil || w.mu.unconfirmed || len(w.mu.gaps) > 0 {
 		cancel() // the worker was woken before this poll
 	}
 	w.mu.Unlock()

@@ -49,6 +49,7 @@ func (w *worker) session(ctx context.Context) error {
 	w.mu.joined = false
 	w.mu.renew = false
 	w.mu.unconfirmed = false
+	w.mu.gaps = nil
 	w.mu.Unlock()
 	offsets, err := txn.OffsetsOf(ctx, kadm.NewClient(w.p.admin), cfg.group)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -65,6 +66,8 @@ type worker struct {
 		renew bool
 		// unconfirmed is set if readBack has failed.
 		unconfirmed bool
+		// gaps are the ranges that reportGap has passed to the worker.
+		gaps []txn.Gap
 	}
 }
 
