@@ -45,10 +45,10 @@ type Hit[D any] struct {
 // parts of a request that are not known to respect that limit, such as suggesters and global aggregations.
 //
 // The error wraps [event.ErrUnavailable] if the index cannot be used at the moment, query.ErrTimeout if the search
-// takes too long, [event.ErrInvalid] if an aggregation has too many buckets, and [event.ErrConfig] if the credentials
-// or the certificate are not accepted. Return it, and the caller gets the matching problem. Any other request that
-// Elasticsearch rejects is a mistake of the handler, whose caller gets status 500, so check the caller's parameters
-// first.
+// takes too long, [event.ErrInvalid] if it is too large or has too many buckets, and [event.ErrConfig] if the
+// credentials or the certificate are not accepted. Return it, and the caller gets the matching problem. Any other
+// request that Elasticsearch rejects is a mistake of the handler, whose caller gets status 500, so check the caller's
+// parameters first.
 func Search[D any](ctx context.Context, body any) (Result[D], error) {
 	request, err := json.Marshal(body)
 	if err != nil {

@@ -23,7 +23,8 @@ type Item struct {
 	ID      string
 	Version int64
 
-	start, end int // the position of the document in the body
+	// These are positions in the body: of the line with the action, of the document, and of the end of the document.
+	action, start, end int
 }
 
 // Bytes returns the size of the request.
@@ -32,12 +33,14 @@ func (b *Bulk) Bytes() int { return len(b.buf) }
 // Add appends a copy of a document to the request. The document replaces an indexed document of the same or an older
 // version.
 func (b *Bulk) Add(id string, version int64, document []byte) {
+	item := Item{ID: id, Version: version, action: len(b.buf)}
 	b.buf = append(b.buf, `{"index":{"_id":"`...)
 	b.buf = append(b.buf, id...) // the IDs of streams, tenants and aggregate types need no escaping
 	b.buf = append(b.buf, `","version":`...)
 	b.buf = strconv.AppendInt(b.buf, version, 10)
 	b.buf = append(b.buf, `,"version_type":"external_gte"}}`+"\n"...)
-	b.items = append(b.items, Item{ID: id, Version: version, start: len(b.buf), end: len(b.buf) + len(document)})
+	item.start, item.end = len(b.buf), len(b.buf)+len(document)
+	b.items = append(b.items, item)
 	b.buf = append(b.buf, document...)
 	b.buf = append(b.buf, '\n')
 }
@@ -50,36 +53,52 @@ type Failure struct {
 	Error    *ItemError
 }
 
+// IsTooLarge reports whether the document exceeds the limit for a request. The Error then quotes nothing.
+func (f Failure) IsTooLarge() bool { return f.Status == http.StatusRequestEntityTooLarge }
+
 // MayBeInvalid reports whether the content of the document may have caused the failure.
 func (f Failure) MayBeInvalid() bool {
-	return f.Status == http.StatusBadRequest && !isIndexState(f.Error.Type)
+	return f.IsTooLarge() || f.Status == http.StatusBadRequest && !isIndexState(f.Error.Type)
 }
 
-// Send sends the documents, if there are any, to an index, which must exist. Afterwards the Bulk is empty, even after
-// an error.
-func (b *Bulk) Send(ctx context.Context, client *Client, index string) ([]Failure, error) {
+// Send sends the documents, if there are any, to an index, which must exist. It divides a request that is too large.
+// Afterwards the Bulk is empty, even after an error.
+func (b *Bulk) Send(ctx context.Context, client *Client, index string) (failures []Failure, err error) {
 	if len(b.items) == 0 {
 		return nil, nil
 	}
 
 	sent := *b
-	// The buffer is reused only after a response. Without a response, the transport may still be reading it.
 	*b = Bulk{}
-	failures, err := sent.send(ctx, client, index)
+	isReusable := true // After an error, which can precede the end of the request, the transport may still be reading.
+	err = divide(sent.items, func(items []Item) error {
+		failed, err := sent.send(ctx, client, index, items)
+		isReusable = isReusable && err == nil
+		if isTooLarge(err) && len(items) == 1 {
+			failures = append(failures, sent.tooLarge(items[0]))
+			return nil
+		}
+
+		failures = append(failures, failed...)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
 
-	*b = Bulk{buf: sent.buf[:0], items: sent.items[:0]}
+	if isReusable {
+		*b = Bulk{buf: sent.buf[:0], items: sent.items[:0]}
+	}
+
 	return failures, nil
 }
 
-// send first asks only whether any document has failed, because writing and parsing a result for each document takes
-// a noticeable share of the time. If one has, send repeats the request to learn which. The versions of the documents
-// make the repetition harmless.
-func (b *Bulk) send(ctx context.Context, client *Client, index string) ([]Failure, error) {
+// send sends consecutive items. It first asks only whether any document has failed, because writing and parsing a
+// result for each document takes a noticeable share of the time. If one has, send repeats the request to learn which.
+// The versions of the documents make the repetition harmless.
+func (b *Bulk) send(ctx context.Context, client *Client, index string, items []Item) ([]Failure, error) {
 	var summary struct{ Errors *bool }
-	if err := client.Do(ctx, b.request(index, "errors"), &summary); err != nil {
+	if err := client.Do(ctx, b.request(index, items, "errors"), &summary); err != nil {
 		return nil, err
 	}
 	if summary.Errors != nil && !*summary.Errors {
@@ -89,34 +108,45 @@ func (b *Bulk) send(ctx context.Context, client *Client, index string) ([]Failur
 	var response struct {
 		Items []struct{ Index Failure }
 	}
-	if err := client.Do(ctx, b.request(index, "items.*.status", "items.*.error"), &response); err != nil {
+	if err := client.Do(ctx, b.request(index, items, "items.*.status", "items.*.error"), &response); err != nil {
 		return nil, err
 	}
 
-	if len(response.Items) != len(b.items) {
+	if len(response.Items) != len(items) {
 		return nil, fmt.Errorf("%w: Elasticsearch at %s returned results for %d of %d documents",
-			event.ErrUnavailable, client.server, len(response.Items), len(b.items))
+			event.ErrUnavailable, client.server, len(response.Items), len(items))
 	}
 
 	var failures []Failure
 	for i, item := range response.Items {
 		// A conflict is not a failure: the index contains a newer version.
 		if result := item.Index; result.Error != nil && result.Status != http.StatusConflict {
-			result.Item = b.items[i]
-			result.Document = bytes.Clone(b.buf[result.start:result.end])
-			failures = append(failures, result)
+			failures = append(failures, b.failure(items[i], result.Status, result.Error))
 		}
 	}
 
 	return failures, nil
 }
 
-// request returns the request for the documents. Its response contains only the named fields.
-func (b *Bulk) request(index string, fields ...string) esapi.BulkRequest {
+func (b *Bulk) failure(item Item, status int, reason *ItemError) Failure {
+	return Failure{Item: item, Document: bytes.Clone(b.buf[item.start:item.end]), Status: status, Error: reason}
+}
+
+func (b *Bulk) tooLarge(item Item) Failure {
+	return b.failure(item, http.StatusRequestEntityTooLarge, &ItemError{
+		Type: "document_too_large",
+		Reason: fmt.Sprintf("it has %d bytes, which the server or a proxy refuses with status 413; "+
+			"raise that limit, or make the document smaller", item.end-item.start),
+	})
+}
+
+// request returns the request for consecutive items. Its response contains only the named fields.
+func (b *Bulk) request(index string, items []Item, fields ...string) esapi.BulkRequest {
+	first, last := items[0], items[len(items)-1]
 	return esapi.BulkRequest{
 		Index:        writeAlias(index),
 		RequireAlias: new(true),
-		Body:         bytes.NewReader(b.buf),
+		Body:         bytes.NewReader(b.buf[first.action : last.end+len("\n")]),
 		FilterPath:   fields,
 	}
 }

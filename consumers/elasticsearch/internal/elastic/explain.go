@@ -34,6 +34,8 @@ func diagnose(err error) (detail string, category error) {
 		return "No secure connection to the search server can be established.", event.ErrConfig
 	case IsType(err, tooManyBuckets):
 		return "The aggregation has too many buckets.", event.ErrInvalid
+	case isTooLarge(err):
+		return "The search is too large for the search server.", event.ErrInvalid
 	case IsType(err, "index_not_found_exception"):
 		return "The search index is missing, and has to be filled again.", event.ErrUnavailable
 	case IsType(err, "index_closed_exception"):

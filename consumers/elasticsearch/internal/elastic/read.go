@@ -23,7 +23,20 @@ type Stored struct {
 }
 
 // Get returns an element for each ID. It also finds documents that searches do not see yet.
-func (c *Client) Get(ctx context.Context, index string, ids ...string) ([]Stored, error) {
+func (c *Client) Get(ctx context.Context, index string, ids ...string) (all []Stored, err error) {
+	err = divide(ids, func(ids []string) error {
+		documents, err := c.get(ctx, index, ids)
+		all = append(all, documents...)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	return all, nil
+}
+
+func (c *Client) get(ctx context.Context, index string, ids []string) ([]Stored, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
@@ -60,14 +73,21 @@ func (c *Client) DeleteIfOlder(ctx context.Context, index string, id string, ver
 	return len(response.Items) == 1 && response.Items[0].Delete.Error == nil, nil
 }
 
-// ScanJoining is like Scan, but finds only the documents whose Metadata.Joined contains one of the addresses.
+// ScanJoining is like Scan, but finds only the documents whose Metadata.Joined contains one of the addresses. It may
+// visit a document once for each of them.
 func (c *Client) ScanJoining(ctx context.Context, index string, addresses []string, visit func([]string) error) error {
-	return c.scan(ctx, index, object{"terms": object{metadataField + ".joined": addresses}}, visit)
+	return c.scanTerms(ctx, index, metadataField+".joined", addresses, visit)
 }
 
 // ScanStreams is like Scan, but finds only the documents whose Metadata.Stream is one of the addresses.
 func (c *Client) ScanStreams(ctx context.Context, index string, addresses []string, visit func([]string) error) error {
-	return c.scan(ctx, index, object{"terms": object{metadataField + ".stream": addresses}}, visit)
+	return c.scanTerms(ctx, index, metadataField+".stream", addresses, visit)
+}
+
+func (c *Client) scanTerms(ctx context.Context, index, field string, terms []string, visit func([]string) error) error {
+	return divide(terms, func(terms []string) error {
+		return c.scan(ctx, index, object{"terms": object{field: terms}}, visit)
+	})
 }
 
 // Scan refreshes an index, and calls visit with the IDs of all documents except tombstones, in pages.

@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
-// bulkBytes is the approximate size of a request. Proxies often reject more than 1 MiB.
+// bulkBytes is the approximate size of a request. Proxies often reject more than 1 MiB. If the limit is lower, each
+// request is refused and divided, which is slower.
 const bulkBytes = 900 << 10
 
 // upload sends the documents of one batch. It uses as few requests as possible, because the server waits for its disk
@@ -69,7 +70,7 @@ func (u *upload) flush(ctx context.Context) error {
 	hasPersonalData := slices.ContainsFunc(u.index.lists(), func(l *listing.List) bool { return l.Type.Personal })
 	for _, failure := range failures {
 		reason := failure.Error
-		if hasPersonalData {
+		if hasPersonalData && !failure.IsTooLarge() {
 			reason = reason.WithoutValues()
 		}
 
