@@ -1,12 +1,14 @@
 package elasticsearch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
@@ -218,24 +220,29 @@ func doctor(ctx context.Context, prog *program.Program, settings *config.Setting
 	}
 	defer client.Close()
 
-	if err := client.CheckAccess(ctx, deployment.HasRole(settings, config.RoleProject)); err != nil {
-		return diagnosis, err
-	}
+	// The checks run concurrently, because two of them create indexes, which takes seconds on a busy cluster.
+	var accessErr, indexesErr error
+	var checks sync.WaitGroup
+	checks.Go(func() { accessErr = client.CheckAccess(ctx, deployment.HasRole(settings, config.RoleProject)) })
+	checks.Go(func() { indexesErr = checkIndexes(ctx, prog, settings, client) })
+	diagnosis.Notes = describeAbandoned(ctx, settings, client)
+	checks.Wait()
+	return diagnosis, cmp.Or(accessErr, indexesErr)
+}
 
+// checkIndexes checks the names and, for the role project, the definitions of the application's indexes.
+func checkIndexes(ctx context.Context, prog *program.Program, settings *config.Settings, client *elastic.Client) error {
 	for _, index := range prog.Indexes {
 		if err := client.CheckAliasUnused(ctx, client.Name(index.Model.Name())); err != nil {
-			return diagnosis, err
+			return err
 		}
 	}
 
-	if deployment.HasRole(settings, config.RoleProject) {
-		if err := checkLayouts(ctx, prog, settings, client); err != nil {
-			return diagnosis, err
-		}
+	if !deployment.HasRole(settings, config.RoleProject) {
+		return nil
 	}
 
-	diagnosis.Notes = append(diagnosis.Notes, describeAbandoned(ctx, settings, client)...)
-	return diagnosis, nil
+	return checkLayouts(ctx, prog, settings, client)
 }
 
 // describeAbandoned returns a note for each index that the database does not know.

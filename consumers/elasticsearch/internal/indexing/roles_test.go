@@ -1,0 +1,115 @@
+//go:build full
+
+package indexing_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/crypto/bcrypt"
+
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/indexing"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
+)
+
+const rolePassword = "seven-lamps"
+
+func urlOfUser(user, hostPort string) string {
+	return "http://" + user + ":" + rolePassword + "@" + hostPort
+}
+
+// securityFiles returns the files that define a user for each role of the guide, and one who may not refresh. Files
+// also work on a node that lacks the modules for API keys.
+func securityFiles(t *testing.T) map[string]string {
+	t.Helper()
+	guide, err := os.ReadFile("../../../../docs/guides/platforms.md")
+	require.NoError(t, err)
+
+	_, section, _ := strings.Cut(string(guide), "On Elasticsearch, give these roles")
+	_, block, _ := strings.Cut(section, "```json")
+	var roles map[string]json.RawMessage
+	require.NoError(t, json.NewDecoder(strings.NewReader(block)).Decode(&roles))
+	roles["stale"] = json.RawMessage(strings.Replace(string(roles["api"]), `, "maintenance"`, "", 1))
+
+	hash, err := bcrypt.GenerateFromPassword([]byte(rolePassword), bcrypt.DefaultCost)
+	require.NoError(t, err)
+
+	files := map[string]string{}
+	for name, role := range roles {
+		files["roles.yml"] += fmt.Sprintf("%s: %s\n", name, role)
+		files["users"] += fmt.Sprintf("%s:%s\n", name, hash)
+		files["users_roles"] += fmt.Sprintf("%s:%s\n", name, name)
+	}
+
+	return files
+}
+
+// startWithRoles returns the address of a node with the securityFiles.
+func startWithRoles(t *testing.T) (hostPort string) {
+	t.Helper()
+	options := []containers.Option{
+		containers.Env("xpack.security.enabled", "true"),
+		containers.Env("xpack.security.http.ssl.enabled", "false"),
+		containers.Ready(func(ctx context.Context, hostPort string) error {
+			_, err := connect(t, urlOfUser("project", hostPort)).List(ctx, "")
+			return err
+		}),
+	}
+	for name, content := range securityFiles(t) {
+		options = append(options, containers.File("/usr/share/elasticsearch/config/"+name, []byte(content)))
+	}
+
+	return strings.TrimPrefix(containers.Elasticsearch(t, options...).URL, "http://")
+}
+
+func TestTheRolesOfTheGuideSuffice(t *testing.T) {
+	ctx := t.Context()
+	hostPort := startWithRoles(t)
+	project, api := connect(t, urlOfUser("project", hostPort)), connect(t, urlOfUser("api", hostPort))
+
+	require.NoError(t, project.CheckAccess(ctx, true))
+	require.NoError(t, api.CheckAccess(ctx, false))
+	assert.ErrorIs(t, api.CheckAccess(ctx, true), event.ErrConfig)
+	assert.ErrorContains(t, connect(t, urlOfUser("stale", hostPort)).CheckAccess(ctx, false), `"maintenance"]`)
+
+	s := newSide(t, pgtest.URL(t), project, searchtest.Sales(t), listing.Options{Search: []string{"lines.name"}})
+	s.Put("a", blue("ada"))
+	s.Refresh()
+	s.Put("b", blue("bea"))
+	require.NoError(t, s.Versions.Maintain(ctx))
+
+	// A query with Cqrs-After needs this refresh.
+	require.NoError(t, indexing.Index{List: s.List, Client: api}.Refresh(ctx, s.Store.Pool()))
+
+	names, err := api.List(ctx, "")
+	require.NoError(t, err)
+	require.Len(t, names, 1, "the checks leave no index behind")
+
+	var found struct {
+		Hits struct{ Total struct{ Value int } }
+	}
+	require.NoError(t, api.Search(ctx, names[0], "", []byte("{}"), &found))
+	assert.Equal(t, 2, found.Hits.Total.Value)
+
+	count, err := api.CountVisible(ctx, names[0])
+	require.NoError(t, err)
+	assert.EqualValues(t, 2, count)
+
+	var scanned []string
+	require.NoError(t, project.Scan(ctx, names[0], func(ids []string) error {
+		scanned = append(scanned, ids...)
+		return nil
+	}))
+	assert.ElementsMatch(t, []string{"a", "b"}, scanned)
+	assert.NoError(t, project.Delete(ctx, names[0]))
+}
