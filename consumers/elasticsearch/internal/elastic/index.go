@@ -6,7 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/elastic/go-elasticsearch/v8/esapi"
@@ -98,20 +101,47 @@ func (c *Client) Create(ctx context.Context, name string, layout Layout) (identi
 // shardLimitReason identifies the error of a full cluster, whose type depends on the node that responds.
 const shardLimitReason = "this action would add"
 
+// create adapts the replicas to a cluster that balances zones, unless the layout fixes their number.
 func (c *Client) create(ctx context.Context, request esapi.IndicesCreateRequest, layout Layout) error {
+	err := c.sendCreate(ctx, request, layout)
+	if zones := balancedZones(err); zones > 0 && layout.Settings["number_of_replicas"] == nil {
+		settings := object{"number_of_replicas": zones - 1}
+		maps.Copy(settings, layout.Settings)
+		delete(settings, "auto_expand_replicas")
+		err = c.sendCreate(ctx, request, Layout{Settings: settings, Mappings: layout.Mappings})
+	}
+
+	switch {
+	case IsType(err, "resource_already_exists_exception"):
+		return nil
+	case IsStatus(err, http.StatusBadRequest) && !strings.Contains(err.Error(), shardLimitReason):
+		return fmt.Errorf("%w: the server refuses its settings or mappings: %w", event.ErrConfig, err)
+	default:
+		return err
+	}
+}
+
+func (c *Client) sendCreate(ctx context.Context, request esapi.IndicesCreateRequest, layout Layout) error {
 	request.Body = jsonBody(object{
 		"settings": layout.Settings,
 		"mappings": layout.Mappings,
 		"aliases":  object{writeAlias(request.Index): aliasDefinition(true)},
 	})
-	switch err := c.Do(ctx, request, nil); {
-	case IsType(err, "resource_already_exists_exception"):
-		return nil
-	case IsStatus(err, http.StatusBadRequest) && !strings.Contains(err.Error(), shardLimitReason):
-		return fmt.Errorf("%w: its Definition is wrong: %w", event.ErrConfig, err)
-	default:
-		return err
+	return c.Do(ctx, request, nil)
+}
+
+// zoneBalanceReason matches the error with which OpenSearch demands the same number of copies in each zone.
+var zoneBalanceReason = regexp.MustCompile(`multiple of total awareness attributes \[(\d+)\]`)
+
+// balancedZones returns the number of zones that such an error names, and otherwise 0.
+func balancedZones(err error) int {
+	match := zoneBalanceReason.FindStringSubmatch(fmt.Sprint(err))
+	if match == nil {
+		return 0
 	}
+
+	zones, _ := strconv.Atoi(match[1]) // The pattern admits only digits.
+	return zones
 }
 
 // jsonBody encodes an object that consists of constants and of decoded JSON, which cannot fail.
