@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/elastic/go-elasticsearch/v8/esapi"
 
@@ -38,6 +39,11 @@ func (b *Bulk) Add(id string, version int64, document []byte) {
 	b.buf = append(b.buf, id...) // the IDs of streams, tenants and aggregate types need no escaping
 	b.buf = append(b.buf, `","version":`...)
 	b.buf = strconv.AppendInt(b.buf, version, 10)
+	if string(document) == Tombstone || string(document) == Rejected {
+		// An index's default_pipeline would fail for lack of its fields, or drop the document.
+		b.buf = append(b.buf, `,"pipeline":"_none"`...)
+	}
+
 	b.buf = append(b.buf, `,"version_type":"external_gte"}}`+"\n"...)
 	item.start, item.end = len(b.buf), len(b.buf)+len(document)
 	b.items = append(b.items, item)
@@ -53,12 +59,22 @@ type Failure struct {
 	Error    *ItemError
 }
 
+// missingPipelineReason begins the error for every document of an index whose ingest pipeline does not exist.
+const missingPipelineReason = "pipeline with id ["
+
 // IsTooLarge reports whether the document exceeds the limit for a request. The Error then quotes nothing.
 func (f Failure) IsTooLarge() bool { return f.Status == http.StatusRequestEntityTooLarge }
 
 // MayBeInvalid reports whether the content of the document may have caused the failure.
 func (f Failure) MayBeInvalid() bool {
-	return f.IsTooLarge() || f.Status == http.StatusBadRequest && !isIndexState(f.Error.Type)
+	switch {
+	case f.IsTooLarge(), f.Error.Type == "fail_processor_exception": // An ingest pipeline fails with status 500.
+		return true
+	case isIndexState(f.Error.Type), strings.HasPrefix(f.Error.Reason, missingPipelineReason):
+		return false
+	default:
+		return f.Status == http.StatusBadRequest
+	}
 }
 
 // Send sends the documents, if there are any, to an index, which must exist. It divides a request that is too large.
