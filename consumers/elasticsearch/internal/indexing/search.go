@@ -64,8 +64,8 @@ func (s *States) List(ctx context.Context, filter readstore.StateFilter) (readst
 	return s.States.List(ctx, filter)
 }
 
-// comparesAsPostgres reports whether the index selects and sorts the rows of a filter as PostgreSQL does. The index
-// cannot ignore case, does not know the database's collation, and has no integers above 2^63.
+// comparesAsPostgres reports whether the index selects, sorts and counts the rows of a filter as PostgreSQL does. The
+// index cannot ignore case, does not know the database's collation, and has no integers above 2^63.
 func (s *States) comparesAsPostgres(filter readstore.StateFilter) bool {
 	differs := func(field listing.Field, isOrdered bool) bool {
 		kind := field.Schema.Kind()
@@ -78,7 +78,9 @@ func (s *States) comparesAsPostgres(filter readstore.StateFilter) bool {
 	orderDiffers := func(f listing.Field) bool {
 		return f.Name == strings.TrimPrefix(filter.Sort, "-") && differs(f, true)
 	}
-	return !slices.ContainsFunc(filter.Where, conditionDiffers) && !slices.ContainsFunc(s.list.Fields, orderDiffers)
+	facetDiffers := func(f listing.Field) bool { return differs(f, false) }
+	return !slices.ContainsFunc(filter.Where, conditionDiffers) && !slices.ContainsFunc(s.list.Fields, orderDiffers) &&
+		!slices.ContainsFunc(filter.Facets, facetDiffers)
 }
 
 // object is a JSON object in a request.

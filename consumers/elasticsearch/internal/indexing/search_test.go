@@ -13,7 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/descriptorpb"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
@@ -91,6 +93,27 @@ func TestSearchInAnIndex(t *testing.T) {
 	})); err != nil || !strings.Contains(lastRequest(), `"search_after":[1.25,"b"]`) {
 		t.Errorf("the next page is requested as %s, %v", lastRequest(), err)
 	}
+}
+
+// The index has the same value for all integers from 2^63.
+func TestUnsignedFacetsAreCountedInPostgreSQL(t *testing.T) {
+	server := elastictest.New(t)
+	server.Search(func(string) string { return twoHits })
+	typ := enginetest.Latest(t, "serial", &descriptorpb.UninterpretedOption{},
+		(*descriptorpb.UninterpretedOption).GetIdentifierValue)
+	s := newSide(t, pgtest.URL(t), connect(t, server.URL), typ, listing.Options{
+		List:   []string{"positiveIntValue"},
+		Search: []string{"identifierValue"},
+	})
+	for id, number := range map[string]uint64{"a": 1 << 63, "b": 1<<63 + 1} {
+		s.Put(id, &descriptorpb.UninterpretedOption{IdentifierValue: new("blue"), PositiveIntValue: &number})
+	}
+
+	s.Refresh()
+	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 2, Facets: s.List.Fields}))
+	require.NoError(t, err)
+	want := []readstore.Facet{{Value: "9223372036854775808", Count: 1}, {Value: "9223372036854775809", Count: 1}}
+	assert.Equal(t, want, page.Facets["positiveIntValue"])
 }
 
 // Without a usable index, PostgreSQL finds the words. Only the following pages of what the index has found need it.
