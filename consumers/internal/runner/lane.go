@@ -122,8 +122,8 @@ func (l *lane) applyDrafted(drafted, all []*worker) {
 	// A subscriber's handlers have timeouts. A read model's function cannot be left behind with its transaction, so a
 	// hang can only be reported.
 	if !l.runner.cfg.Once {
-		setApplying(drafted, stall{since: time.Now(), reason: "a batch does not end; the read model's code hangs, " +
-			"or its statements wait for a lock"})
+		reason := "a batch does not end; " + stallCauses(l.runner.cfg.Sink)
+		setApplying(drafted, stall{since: time.Now(), reason: reason})
 		defer setApplying(drafted, stall{})
 	}
 

@@ -336,6 +336,29 @@ func TestAHangingBatchIsReportedUntilItFails(t *testing.T) {
 	awaitUnready(t, r, "the store is down")
 }
 
+type slowServerSink struct{ runner.Sink }
+
+func (slowServerSink) StallCauses() string { return "the server is slow" }
+
+func TestARemoteSinkNamesTheCauseOfAHangingBatch(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order")
+	sink := newMemorySink()
+	respond := make(chan struct{})
+	defer close(respond)
+	sink.before = func(context.Context, *readmodel.Batch) error {
+		<-respond
+		return nil
+	}
+	cfg := config(t, log, sink)
+	cfg.Sink = slowServerSink{cfg.Sink}
+	cfg.UnreadyAfter = 20 * time.Millisecond
+	log.Append(t, "order", orders(0, 1)...)
+
+	r, _ := start(t, cfg)
+	awaitUnready(t, r, "a batch does not end; the server is slow")
+}
+
 // awaitUnready waits until the runner is not ready, for a reason that contains want.
 func awaitUnready(t *testing.T, r *runner.Runner, want string) {
 	t.Helper()

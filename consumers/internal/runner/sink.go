@@ -70,6 +70,22 @@ type JointSink interface {
 	ApplyAll(ctx context.Context, steps []Step) error
 }
 
+// RemoteSink is a Sink that waits for another server than PostgreSQL.
+type RemoteSink interface {
+	Sink
+	// StallCauses names for operators what can keep a batch from ending.
+	StallCauses() string
+}
+
+// stallCauses names what can keep a batch of any sink from ending.
+func stallCauses(sink Sink) string {
+	if remote, ok := sink.(RemoteSink); ok {
+		return remote.StallCauses()
+	}
+
+	return "the read model's code hangs, or its statements wait for a lock"
+}
+
 // Step is a batch, and the session of its partition.
 type Step struct {
 	Session Session

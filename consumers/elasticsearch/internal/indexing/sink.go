@@ -35,6 +35,18 @@ func (s sink) Open(ctx context.Context, p readmodel.Partition) (runner.Session, 
 	return session{Session: stored, sink: s, source: s.sourceOf(p)}, nil
 }
 
+var _ runner.RemoteSink = sink{}
+
+// StallCauses implements runner.RemoteSink.
+func (s sink) StallCauses() string {
+	const slow = "Elasticsearch responds slowly, or PostgreSQL does"
+	if s.index.Custom == nil {
+		return slow
+	}
+
+	return slow + ", or the index's function hangs"
+}
+
 // source is where the documents of a partition come from: rows or events.
 type source interface {
 	// write sends the documents of a batch, and then the copy of its checkpoint. If documents are rejected, the error
