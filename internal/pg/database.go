@@ -31,8 +31,8 @@ type Database struct {
 // variable returns the name of the URL's setting, for error messages.
 func (d Database) variable() string { return cmp.Or(d.Variable, "CQRSFLOW_POSTGRES_URL") }
 
-// Config returns a configuration that the caller may change. It accepts only a primary server. Errors wrap
-// event.ErrConfig.
+// Config returns a configuration that the caller may change. It accepts only a primary server, and a database in UTF-8.
+// Errors wrap event.ErrConfig.
 func (d Database) Config() (*pgxpool.Config, error) {
 	cfg, err := d.parse()
 	if err != nil {
@@ -46,6 +46,7 @@ func (d Database) Config() (*pgxpool.Config, error) {
 		RequirePrimary(&cfg.ConnConfig.Config, nil)
 	}
 
+	requireUTF8(cfg)
 	adaptToPooler(cfg)
 	return cfg, nil
 }
@@ -160,11 +161,16 @@ func (d Database) Connect(ctx context.Context) (*pgx.Conn, error) {
 	return conn, nil
 }
 
-// Unreachable returns the error for a failed connection. It names the server, and wraps event.ErrUnavailable.
+// Unreachable returns the error for a failed connection. It names the server, and wraps event.ErrUnavailable. An error
+// that wraps event.ErrConfig stays as it is, because waiting would not help.
 func Unreachable(pool *pgxpool.Config, err error) error { return Database{}.unreachable(pool, err) }
 
 // unreachable is like the function Unreachable, but names this Database's setting.
 func (d Database) unreachable(pool *pgxpool.Config, err error) error {
+	if errors.Is(err, event.ErrConfig) {
+		return err
+	}
+
 	c := pool.ConnConfig
 	return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (%s): %w",
 		event.ErrUnavailable, c.Host, c.Port, c.Database, d.variable(), err)
