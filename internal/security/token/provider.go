@@ -39,7 +39,7 @@ type Provider struct {
 	// TenantClaim is the claim that contains the user's tenant, written like RolesClaim. If it is set, a token without
 	// exactly one valid tenant is rejected.
 	TenantClaim string `yaml:"tenant_claim"`
-	// MaxLifetime is the longest time for which a token may be valid. Default 24 h.
+	// MaxLifetime is the longest time for which a token may be valid. Default 25 h.
 	MaxLifetime time.Duration `yaml:"max_lifetime"`
 	// Console configures how users log in to the console with this provider. If it is nil, this provider cannot be used
 	// for the console.
@@ -59,7 +59,8 @@ type ConsoleClient struct {
 	Scopes []string `yaml:"scopes"`
 }
 
-const defaultMaxLifetime = 24 * time.Hour
+// defaultMaxLifetime admits the tokens of Azure's managed identities, which last 24 hours and 5 minutes.
+const defaultMaxLifetime = 25 * time.Hour
 
 var (
 	providerName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
@@ -172,7 +173,7 @@ func (p *Provider) complete(claims *Claims, head header, raw map[string]any) err
 		}
 	}
 
-	return checkLifetime(claims, p.MaxLifetime)
+	return checkLifetime(claims, p.MaxLifetime, "the provider's max_lifetime")
 }
 
 // tenantIn returns the tenant in a claim, or "". It also accepts a list with one element, because Keycloak's

@@ -245,13 +245,13 @@ func (c *Claims) complete(head header, raw map[string]any) error {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 
-	return checkLifetime(c, MaxLifetime)
+	return checkLifetime(c, MaxLifetime, "cqrsflow")
 }
 
-// checkLifetime rejects a token that is valid for longer than limit.
-func checkLifetime(c *Claims, limit time.Duration) error {
+// checkLifetime rejects a token that is valid for longer than limit. limitedBy names the source of the limit.
+func checkLifetime(c *Claims, limit time.Duration, limitedBy string) error {
 	if lifetime := c.Expires.Sub(c.IssuedAt); lifetime > limit {
-		return reject("it is valid for %v; at most %v is allowed", lifetime, limit)
+		return reject("it is valid for %v; at most %v is allowed by %s", lifetime, limit, limitedBy)
 	}
 
 	return nil
