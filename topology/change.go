@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -50,7 +53,7 @@ func (t *Topology) createTopics(
 
 	var firstRejection error
 	for attempt := 0; len(remaining) > 0; attempt++ {
-		topicErrs, err := t.sendCreateTopics(ctx, remaining, dryRun)
+		topicErrs, err := t.createWithinQuota(ctx, remaining, dryRun)
 		if err != nil {
 			return nil, false, err
 		}
@@ -75,10 +78,47 @@ func (t *Topology) createTopics(
 	return names, firstRejection != nil, nil
 }
 
-// sendCreateTopics sends one request and returns the errors by topic. A topic that already exists is not an error.
-func (t *Topology) sendCreateTopics(ctx context.Context, topics []Change, dryRun bool) (map[string]error, error) {
+// createWithinQuota returns the errors by topic. If the brokers limit the rate of new partitions (KIP-599), it waits as
+// long as they demand, and continues. A dry run does not wait, because the quota is no reason for Apply to fail.
+func (t *Topology) createWithinQuota(ctx context.Context, topics []Change, dryRun bool) (map[string]error, error) {
+	errs := map[string]error{}
+	for {
+		results, throttle, err := t.sendCreateTopics(ctx, topics, dryRun)
+		if err != nil {
+			return nil, err
+		}
+
+		var throttled []Change
+		for _, change := range topics {
+			if err := results[change.Topic]; errors.Is(err, kerr.ThrottlingQuotaExceeded) {
+				throttled = append(throttled, change)
+			} else {
+				errs[change.Topic] = err
+			}
+		}
+
+		if len(throttled) == 0 || dryRun {
+			return errs, nil
+		}
+
+		if err := backoff.Sleep(ctx, max(throttle, leaderPollInterval)); err != nil {
+			return nil, fmt.Errorf("%w: the brokers' quota for new partitions still delays %d topics: %w",
+				event.ErrUnavailable, len(throttled), err)
+		}
+
+		topics = throttled
+	}
+}
+
+// sendCreateTopics sends one request and returns the errors by topic, and the pause that the brokers demand. A topic
+// that already exists is not an error.
+func (t *Topology) sendCreateTopics(
+	ctx context.Context,
+	topics []Change,
+	dryRun bool,
+) (errs map[string]error, throttle time.Duration, err error) {
 	if err := kafkaclient.Require(ctx, t.client, kmsg.CreateTopics); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -101,10 +141,10 @@ func (t *Topology) sendCreateTopics(ctx context.Context, topics []Change, dryRun
 
 	resp, err := req.RequestWith(ctx, t.client)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 
-	errs := map[string]error{}
+	errs = map[string]error{}
 	for _, result := range resp.Topics {
 		if err := kerr.ErrorForCode(result.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			message := ""
@@ -116,7 +156,7 @@ func (t *Topology) sendCreateTopics(ctx context.Context, topics []Change, dryRun
 		}
 	}
 
-	return errs, nil
+	return errs, time.Duration(resp.ThrottleMillis) * time.Millisecond, nil
 }
 
 // alterSettings changes the settings of a topic, one at a time. It deletes each rejected setting from the change and

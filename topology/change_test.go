@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,12 +18,7 @@ import (
 // withForbiddenSettings returns the topology of a cluster whose policy rejects every request that names one of the
 // settings.
 func withForbiddenSettings(t *testing.T, forbids ...string) *Topology {
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cluster.Close)
-	kafkaserver.LimitByPartition(cluster)
+	cluster, client := startControlled(t)
 	cluster.ControlKey(kmsg.CreateTopics.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		req := r.(*kmsg.CreateTopicsRequest)
@@ -50,12 +46,49 @@ func withForbiddenSettings(t *testing.T, forbids ...string) *Topology {
 		}
 		return resp, nil, slices.Contains(forbids, of.Configs[0].Name)
 	})
-	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
 	return New(client, singleBroker, []string{"order"})
+}
+
+// startControlled returns a cluster whose responses a test can replace, and its client.
+func startControlled(t *testing.T) (*kfake.Cluster, *kgo.Client) {
+	t.Helper()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	require.NoError(t, err)
+	t.Cleanup(cluster.Close)
+	kafkaserver.LimitByPartition(cluster)
+
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	return cluster, client
+}
+
+func TestApplyWaitsForTheQuotaOfNewPartitions(t *testing.T) {
+	cluster, client := startControlled(t)
+	throttled := 0
+	cluster.ControlKey(kmsg.CreateTopics.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		req := r.(*kmsg.CreateTopicsRequest)
+		resp := r.ResponseKind().(*kmsg.CreateTopicsResponse)
+		resp.ThrottleMillis = 10
+		for _, topic := range req.Topics {
+			result := kmsg.CreateTopicsResponseTopic{Topic: topic.Topic, ErrorCode: kerr.ThrottlingQuotaExceeded.Code}
+			resp.Topics = append(resp.Topics, result)
+		}
+
+		throttled++
+		return resp, nil, req.ValidateOnly || throttled <= len(optionalSettings)+2
+	})
+
+	top := New(client, singleBroker, []string{"order"})
+	plan, err := top.Plan(testContext(t))
+	require.NoError(t, err)
+	require.NoError(t, top.CheckCreatable(testContext(t), "shop", plan))
+
+	apply(t, top)
+	findings, err := top.Verify(testContext(t))
+	require.NoError(t, err)
+	require.Empty(t, findings)
 }
 
 // If the cluster forbids a setting, the topics are created without it. That is a problem only if the broker's default
