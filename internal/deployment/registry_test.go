@@ -104,6 +104,8 @@ func TestIncompatible(t *testing.T) {
 
 		w.Header().Set("Content-Type", "application/json")
 		switch {
+		case strings.HasPrefix(req.URL.Path, "/compatibility/") && !strings.HasSuffix(req.URL.Path, "/versions"):
+			_, _ = w.Write([]byte(`{"is_compatible":true}`)) // Only an earlier version conflicts, not the latest.
 		case strings.HasPrefix(req.URL.Path, "/compatibility/"):
 			_, _ = w.Write([]byte(`{"is_compatible":false}`))
 		case strings.HasSuffix(req.URL.Path, "/versions"):

@@ -146,8 +146,8 @@ func (c *Client) Lookup(ctx context.Context, subject string, schema sr.Schema) (
 
 // IsCompatible reports whether Register would accept a schema. Errors wrap event.ErrUnavailable.
 func (c *Client) IsCompatible(ctx context.Context, subject string, schema sr.Schema) (bool, error) {
-	const latestVersion = -1
-	result, err := c.api.CheckCompatibility(ctx, subject, latestVersion, schema)
+	const asForRegistration = -2 // the versions that the subject's level requires, which is all if it is transitive
+	result, err := c.api.CheckCompatibility(ctx, subject, asForRegistration, schema)
 	if isNotFound(err) { // the subject is new
 		return true, nil
 	}
