@@ -2,8 +2,11 @@ package pg
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -93,12 +96,47 @@ func (d Database) checkDirect(ctx context.Context, conn *pgx.Conn, other Querier
 		return err
 	}
 
-	if Pooled(conn) {
-		return fmt.Errorf("%w: %s leads to a pooler, too", event.ErrConfig, d.variable())
-	}
 	if actual != wanted {
 		return fmt.Errorf("%w: %s leads to another database", event.ErrConfig, d.variable())
 	}
+	if !Pooled(conn) {
+		return nil
+	}
 
+	// A proxy that gives each client its own session, such as Neon's, looks like a pooler at the login.
+	arrives, err := receivesNotifications(ctx, conn, other)
+	if err != nil {
+		return err
+	}
+	if !arrives {
+		return fmt.Errorf("%w: %s leads to a pooler, too", event.ErrConfig, d.variable())
+	}
+
+	conn.PgConn().CustomData()[pooledKey] = false
 	return nil
+}
+
+// notificationTimeout limits the wait for a test notification.
+const notificationTimeout = 2 * time.Second
+
+// receivesNotifications reports whether an idle connection gets a notification that another one sends.
+func receivesNotifications(ctx context.Context, conn *pgx.Conn, other Querier) (bool, error) {
+	channel := "cqrsflow_test_" + strings.ToLower(rand.Text())
+	if _, err := conn.Exec(ctx, "LISTEN "+channel); err != nil {
+		return false, err
+	}
+
+	if err := other.QueryRow(ctx, "SELECT pg_notify($1, '')", channel).Scan(nil); err != nil {
+		return false, err
+	}
+
+	waitCtx, cancel := context.WithTimeout(ctx, notificationTimeout)
+	defer cancel()
+	notification, err := conn.WaitForNotification(waitCtx)
+	if err != nil && waitCtx.Err() == nil {
+		return false, err
+	}
+
+	_, err = conn.Exec(ctx, "UNLISTEN "+channel)
+	return notification != nil, err
 }
