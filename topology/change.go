@@ -201,9 +201,8 @@ func (t *Topology) rejectedSettingFinding(change Change, name string, rejection 
 	got := change.Was[name]
 	finding := Finding{Aggregate: change.Aggregate, Topic: change.Topic, Setting: name, Want: want, Got: got}
 
-	topics := TopicsOf(t.cfg.Prefix, change.Aggregate)
-	kind := topicKind(slices.Index(topics.All(), change.Topic))
-	if wanted := (setting{name, want}); t.cfg.keepsPersonalData(change.Aggregate, kind, wanted, got) {
+	kind, like := t.cfg.kindOf(change.Aggregate, change.Topic)
+	if wanted := (setting{name, want}); t.cfg.keepsPersonalData(like, kind, wanted, got) {
 		finding.Level = Note
 		finding.Message = fmt.Sprintf("%s; Kafka rejects the change (%v), so contact the topic's administrator",
 			describeKeeping(change.Topic, wanted, got), rejection)

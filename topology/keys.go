@@ -31,8 +31,8 @@ func (t *Topology) planKeysTopic(ctx context.Context, plan *Plan) error {
 		return err
 	}
 
-	// The copy of a key is kept as long as its command, which has the same data in clear text.
-	change := t.cfg.createChange(t.cfg.Personal[0], KeysTopic(t.cfg.Prefix), commandsKind, 1)
+	keys := t.cfg.keysTopic()
+	change := t.cfg.createChange(keys.like, keys.name, keys.kind, 1)
 	change.Aggregate = ""
 	plan.Changes = append(plan.Changes, change)
 	return nil

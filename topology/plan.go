@@ -94,6 +94,10 @@ func (t *Topology) Plan(ctx context.Context) (Plan, error) {
 	}
 
 	plan := t.cfg.plan(seen, t.aggregates)
+	if err := t.planSharedSettings(ctx, &plan); err != nil {
+		return Plan{}, err
+	}
+
 	if err := t.cfg.CheckLogPartitions(t.aggregates); err != nil {
 		if slices.ContainsFunc(plan.Changes, func(c Change) bool { return c.Action == CreateTopic }) {
 			return Plan{}, err
