@@ -91,11 +91,11 @@ func (s shownJob) print(w io.Writer) {
 
 	if s.Content != nil {
 		printRow(w, "content", s.Content.heading())
-		fmt.Fprintf(w, "body\t%s\n", printable(s.Content.bodyText()))
+		fmt.Fprintf(w, "body\t%s\n", s.Content.bodyText())
 	}
 	if s.Event != nil {
 		printRow(w, "caused by", s.Job.Cause.String()+" "+s.Event.heading())
-		fmt.Fprintf(w, "its body\t%s\n", printable(s.Event.bodyText()))
+		fmt.Fprintf(w, "its body\t%s\n", s.Event.bodyText())
 	}
 	if s.Record != nil {
 		printRecordCopy(w, *s.Record)

@@ -111,7 +111,7 @@ func TestJobsList(t *testing.T) {
 		assert.Contains(t, first, "3 dropped jobs")
 	})
 	t.Run("an error cannot control the terminal", func(t *testing.T) {
-		assert.Contains(t, first, `the bank says \x1b[2J`)
+		assert.Contains(t, first, `the bank says \u001b[2J`)
 	})
 	t.Run("the next page", func(t *testing.T) {
 		cursor := regexp.MustCompile(`--cursor=\S+`).FindString(first)

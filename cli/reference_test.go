@@ -108,6 +108,11 @@ data directory ('--data').
 An empty argument is invalid, because it usually comes from a shell variable that is not set. To give a flag an empty
 value, write '--flag='.
 
+## Control characters
+
+Output can contain text that users have written. So all output, including JSON and logs, shows control characters and
+invisible formatting characters as escape sequences, such as '\u001b'. JSON stays valid and keeps its values.
+
 ## Overview
 
 | Command | Group | Available in | Description |

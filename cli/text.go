@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
 
 // countOf returns a number with a noun that has a regular plural: "1 event", "2 events".
@@ -19,7 +21,7 @@ func countOf(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// quoteBytes formats foreign data so that it cannot control the terminal.
+// quoteBytes formats data that may be binary, so that each byte can be recognized.
 func quoteBytes(data []byte) string {
 	if data == nil {
 		return "null"
@@ -34,22 +36,8 @@ func quoteBytes(data []byte) string {
 	return quoted
 }
 
-// printable escapes the characters that could control the terminal, or break a table.
-func printable(text string) string {
-	var out strings.Builder
-	for _, r := range text {
-		if strconv.IsGraphic(r) {
-			out.WriteRune(r)
-		} else {
-			out.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
-		}
-	}
-
-	return out.String()
-}
-
-// oneLine is like printable, but replaces each run of white space with one space.
-func oneLine(text string) string { return printable(strings.Join(strings.Fields(text), " ")) }
+// oneLine keeps foreign text within its line or cell.
+func oneLine(text string) string { return terminal.OneLine(text) }
 
 // printRow prints a row of a table whose cells may contain foreign text. An empty cell is shown as "-".
 func printRow(w io.Writer, cells ...any) {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -101,11 +102,11 @@ func readSecret(env *subcommand.Env, lines *bufio.Scanner, name string) (string,
 		return "", err
 	}
 
-	terminal := term.NewTerminal(struct {
+	prompt := term.NewTerminal(struct {
 		io.Reader
 		io.Writer
-	}{file, env.Stderr}, "")
-	text, err := terminal.ReadPassword("Enter the " + name + ": ")
+	}{file, terminal.Unwrap(env.Stderr)}, "")
+	text, err := prompt.ReadPassword("Enter the " + name + ": ")
 	if err := errors.Join(err, term.Restore(int(file.Fd()), previous)); err != nil {
 		return "", fmt.Errorf("read the %s: %w", name, err)
 	}

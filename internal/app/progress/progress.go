@@ -13,6 +13,8 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/cwriter"
 	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
 
 // refreshInterval is the time between two redraws of the bars.
@@ -23,7 +25,7 @@ const keepRunning = false
 
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
+	f, ok := terminal.Unwrap(w).(*os.File)
 	return ok && cwriter.IsTerminal(int(f.Fd()))
 }
 
@@ -52,7 +54,7 @@ func (d *Display) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.bars != nil {
-		if n, err := d.mu.bars.Write(p); err == nil {
+		if n, err := terminal.Escaping(d.mu.bars).Write(p); err == nil {
 			return n, nil
 		}
 	}
@@ -70,7 +72,8 @@ func (d *Display) Bar(name string, total int64) *Bar {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.bars == nil {
-		d.mu.bars = mpb.New(mpb.WithOutput(d.out), mpb.WithAutoRefresh(), mpb.WithRefreshRate(refreshInterval))
+		out := terminal.Unwrap(d.out) // Bars move the cursor.
+		d.mu.bars = mpb.New(mpb.WithOutput(out), mpb.WithAutoRefresh(), mpb.WithRefreshRate(refreshInterval))
 	}
 
 	d.mu.active++

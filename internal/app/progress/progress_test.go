@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -96,5 +98,19 @@ func TestCount(t *testing.T) {
 		if got := Count(n); got != want {
 			t.Errorf("%d is %q, want %q", n, got, want)
 		}
+	}
+}
+
+func TestOnlyBarsControlTheTerminal(t *testing.T) {
+	var out buffer
+	d := newDisplay(terminal.Escaping(&out), true)
+	bar := d.Bar("import", 1)
+	if _, err := d.Write([]byte("\u009b2J\n")); err != nil {
+		t.Fatal(err)
+	}
+
+	bar.Done()
+	if got := out.String(); !strings.Contains(got, `\u009b2J`) || strings.Contains(got, `\u001b`) {
+		t.Errorf("got %q, want an escaped log and unescaped bars", got)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -363,12 +364,12 @@ func (p *publishResult) write(w io.Writer) {
 		fmt.Fprint(w, " (its content can no longer be compared)")
 	}
 	if p.Code != "" {
-		fmt.Fprintf(w, "\t%s: %s", p.Code, p.Message)
+		fmt.Fprintf(w, "\t%s: %s", p.Code, terminal.OneLine(p.Message))
 	}
 
 	fmt.Fprintln(w)
 	for _, f := range p.Errors {
-		fmt.Fprintf(w, "  %s\t%s\n", f.Field, f.Message)
+		fmt.Fprintf(w, "  %s\t%s\n", terminal.OneLine(f.Field), terminal.OneLine(f.Message))
 	}
 
 	fmt.Fprintf(w, "command\t%s\n", p.CommandID)

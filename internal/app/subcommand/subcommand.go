@@ -12,6 +12,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
 
 // Env contains the arguments, environment variables and standard streams of a subcommand. Tests replace them.
@@ -82,6 +83,6 @@ func (o OutputFlags) PrintData(env *Env, value any, writeTable func(w io.Writer)
 		noFlags      = 0
 	)
 	w := tabwriter.NewWriter(env.Stdout, minCellWidth, tabWidth, padding, ' ', noFlags)
-	writeTable(w)
+	writeTable(terminal.Escaping(w)) // The widths of the columns must include the escape sequences.
 	return w.Flush()
 }

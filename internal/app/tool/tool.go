@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -118,9 +119,12 @@ func renameInHelp(model *kong.Application, env *subcommand.Env) error {
 	})
 }
 
-// Run runs the subcommand in env.Args and returns its exit code.
+// Run runs the subcommand in env.Args and returns its exit code. Any output may quote what users have written, so Run
+// escapes the control characters in all of it.
 func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 	env.Ctx = ctx
+	env.Stdout = terminal.Escaping(env.Stdout)
+	env.Stderr = terminal.Escaping(env.Stderr)
 	if t.isRenamed {
 		env.Executable = t.Name
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
@@ -57,7 +58,7 @@ func (s *sandbox) start(ctx context.Context, name string, args []string, stdout 
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // it is this program
 	cmd.Env = s.parent.Environ
 	cmd.Stdout = stdout
-	cmd.Stderr = s.parent.Stderr
+	cmd.Stderr = terminal.Unwrap(s.parent.Stderr) // The child escapes its own output.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = stopTimeout
 

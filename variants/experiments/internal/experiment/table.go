@@ -76,7 +76,7 @@ func (r *Report) period() string {
 	}
 
 	period := fmt.Sprintf("ran from %s to %s. %s", formatTime(r.StartedAt), formatTime(r.StoppedAt), r.StopReason)
-	return strings.TrimSpace(period)
+	return strings.Join(strings.Fields(period), " ") // A line break in the reason could imitate a verdict.
 }
 
 func formatTime(t *time.Time) string { return t.UTC().Format("2006-01-02 15:04:05Z") }
