@@ -3,13 +3,13 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -99,14 +99,15 @@ func (f *redoFilters) selection(env *subcommand.Env) (jobs.RedoSelection, error)
 
 // readStreamsFile fails for an empty file, because the other filters would then select all streams.
 func (f *redoFilters) readStreamsFile(env *subcommand.Env) (streams []string, err error) {
+	const limit = 16 * bounded.MiB
 	var content []byte
 	switch f.StreamsFile {
 	case "":
 		return nil, nil
 	case "-":
-		content, err = io.ReadAll(env.Stdin)
+		content, err = bounded.ReadAll(env.Stdin, limit)
 	default:
-		content, err = os.ReadFile(f.StreamsFile)
+		content, err = bounded.ReadFile(f.StreamsFile, limit)
 	}
 
 	if err != nil {

@@ -7,12 +7,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 )
 
 // maxReportedLines is the maximum number of invalid lines that an error lists.
@@ -75,11 +75,12 @@ func (c *userImportCmd) Run(env *subcommand.Env) error {
 }
 
 func (c *userImportCmd) read(env *subcommand.Env) ([]byte, error) {
+	const limit = 64 * bounded.MiB
 	if c.File == "-" {
-		return io.ReadAll(env.Stdin)
+		return bounded.ReadAll(env.Stdin, limit)
 	}
 
-	return os.ReadFile(c.File)
+	return bounded.ReadFile(c.File, limit)
 }
 
 // parseImport returns the lines that are not blank, or an error that lists the invalid lines.

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 )
 
 // layer is one source of settings.
@@ -208,7 +209,7 @@ func (s *Schema) readFile(path string, errs *problems) *layer {
 }
 
 func readYAML(path string) (map[string]any, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package inbound
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
@@ -115,7 +115,7 @@ func (c *produceCmd) Run(env *subcommand.Env) error {
 func (c *produceCmd) record(env *subcommand.Env, topic string) (_ *kgo.Record, err error) {
 	record := &kgo.Record{Topic: topic, Value: []byte(c.Value)}
 	if c.Value == "-" {
-		if record.Value, err = io.ReadAll(env.Stdin); err != nil {
+		if record.Value, err = bounded.ReadAll(env.Stdin, bounded.MiB); err != nil {
 			return nil, fmt.Errorf("read the value: %w", err)
 		}
 	}

@@ -98,7 +98,7 @@ func (b *backend) addRoute(rt *route) error {
 	}
 
 	if b.service != nil {
-		b.service.routes = append(b.service.routes, rt)
+		b.service.add(rt)
 	}
 
 	return nil

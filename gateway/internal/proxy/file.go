@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
@@ -140,7 +141,7 @@ func (t Table) WithBodies(maxSize int64) Table {
 
 // ReadTable reads a routes file. Its error wraps event.ErrConfig, and lists all mistakes by file and line.
 func ReadTable(path string) (Table, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return Table{}, fmt.Errorf("%w: routes: %w", event.ErrConfig, err)
 	}

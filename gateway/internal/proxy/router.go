@@ -33,6 +33,8 @@ type route struct {
 	// backend is nil for a composite route. proxy is nil unless the backend is on another host.
 	backend *backend
 	proxy   *httputil.ReverseProxy
+	// servicePattern contains the segments of the path as a custom backend receives it.
+	servicePattern []string
 }
 
 // foreignPattern matches the wildcards and variables of other routers, such as *, :id, <id>, [id], (.+), {path:path}

@@ -36,11 +36,17 @@ func (s services) at(address *url.URL) *service {
 // forwards for other callers. That happens if the strict route lacks a method, or if the routes have different
 // prefixes.
 func (s services) checkBypasses(r *router) error {
+	const maxErrors = 100 // each pair of routes can have one
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(s)) {
 		for _, strict := range s[key].routes {
 			for _, general := range s[key].routes {
-				errs = append(errs, checkBypass(r, strict, general))
+				if err := checkBypass(r, strict, general); err != nil {
+					errs = append(errs, err)
+				}
+				if len(errs) == maxErrors {
+					return errors.Join(errs...)
+				}
 			}
 		}
 	}
@@ -49,14 +55,12 @@ func (s services) checkBypasses(r *router) error {
 }
 
 func checkBypass(r *router, strict, general *route) error {
-	strictPattern := strict.servicePattern()
-	generalPattern := general.servicePattern()
-	isMoreSpecific := slices.CompareFunc(strictPattern, generalPattern, compareGenerality) < 0
+	isMoreSpecific := slices.CompareFunc(strict.servicePattern, general.servicePattern, compareGenerality) < 0
 	if !isMoreSpecific || !strict.excludesCallersOf(general) {
 		return nil
 	}
 
-	common, overlaps := intersect(strictPattern, generalPattern)
+	common, overlaps := intersect(strict.servicePattern, general.servicePattern)
 	if !overlaps {
 		return nil
 	}
@@ -80,10 +84,11 @@ func checkBypass(r *router, strict, general *route) error {
 		event.ErrConfig, strict.source, strict.Path, general.Path, general.source, path, strings.Join(bypassing, ", "))
 }
 
-// servicePattern returns the segments of the route's path as the service receives it.
-func (rt *route) servicePattern() []string {
+// add records a route to the service.
+func (s *service) add(rt *route) {
 	path := rt.backend.url.Path + strings.TrimPrefix(rt.Path, rt.backend.StripPrefix)
-	return strings.Split(strings.TrimPrefix(path, "/"), "/")
+	rt.servicePattern = strings.Split(strings.TrimPrefix(path, "/"), "/")
+	s.routes = append(s.routes, rt)
 }
 
 // The kinds of segments in the path of a route, in the router's order of preference.

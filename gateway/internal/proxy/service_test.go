@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -342,4 +343,21 @@ func TestServiceOfTheGuide(t *testing.T) {
 	}
 
 	expectEcho(t, f.openSocket("/billing/updates", "cqrsflow.bearer", "ada"))
+}
+
+func TestManyRoutesNeedLittleMemory(t *testing.T) {
+	table := proxy.Table{Backends: []proxy.Backend{{Name: "service", URL: startBackend(t, echo)}}}
+	for i := range 3000 {
+		table.Routes = append(table.Routes,
+			proxy.Route{Methods: []string{"GET"}, Path: fmt.Sprintf("/things%d/{id}", i), Backend: "service"})
+	}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	gateway, err := proxy.New(proxy.Config{Table: table, Unguarded: true})
+	runtime.ReadMemStats(&after)
+
+	require.NoError(t, err)
+	gateway.Close()
+	assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(100<<20), "allocated bytes")
 }

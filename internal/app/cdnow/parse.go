@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 )
 
 // Purchase is one data line.
@@ -37,11 +38,12 @@ type Purchase struct {
 var header = []string{"customer_id", "date", "number_of_cds", "dollar_value"}
 
 const (
-	maxQuantity = 1_000_000 // limit of an order line
-	maxDollars  = 12        // limit of a money amount, in digits
-	maxCustomer = 32        // in digits
-	maxLine     = 64 << 10  // in bytes
-	maxQuoted   = 40        // limit of the input that an error quotes, in bytes
+	maxQuantity = 1_000_000       // limit of an order line
+	maxDollars  = 12              // limit of a money amount, in digits
+	maxCustomer = 32              // in digits
+	maxLine     = 64 << 10        // in bytes
+	maxFile     = 4 * bounded.MiB // after decompression; twice the size of the real data
+	maxQuoted   = 40              // limit of the input that an error quotes, in bytes
 )
 
 // gzipMagic starts every gzip file.
@@ -60,7 +62,12 @@ func Parse(r io.Reader) ([]Purchase, error) {
 		buffered = bufio.NewReader(unzipped)
 	}
 
-	lines := bufio.NewScanner(buffered)
+	content, err := bounded.ReadAll(buffered, maxFile)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", event.ErrMalformed, err)
+	}
+
+	lines := bufio.NewScanner(bytes.NewReader(content))
 	lines.Buffer(nil, maxLine)
 	var purchases []Purchase
 	lineNumber := 0
@@ -93,13 +100,9 @@ func Parse(r io.Reader) ([]Purchase, error) {
 		purchases = append(purchases, purchase)
 	}
 
-	if err := lines.Err(); err != nil {
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
 		lineNumber++
-		if errors.Is(err, bufio.ErrTooLong) {
-			return malformed("it has more than %d bytes", maxLine)
-		}
-
-		return malformed("%w", err)
+		return malformed("it has more than %d bytes", maxLine)
 	}
 
 	if lineNumber == 0 {

@@ -10,7 +10,6 @@ import (
 	"io"
 	"log/slog"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -233,24 +233,35 @@ func (e *Env) historyLookup(
 
 // readBody returns the command's body from the argument, a file or standard input.
 func (c *Publish) readBody(env *Env) (body []byte, err error) {
+	settings, err := c.Settings.Load(env, false)
+	if err != nil {
+		return nil, err
+	}
+
+	// JSON is larger than the record that it becomes, so the limit leaves room above that of a command.
+	limit := max(4*bounded.MiB, 2*int64(settings.Processor.EventBytes))
 	source := "the argument"
 	switch path, isFile := strings.CutPrefix(c.Body, "@"); {
 	case isFile:
 		source = "the file " + path
-		body, err = os.ReadFile(path)
+		body, err = bounded.ReadFile(path, limit)
 	case c.Body == "-":
 		source = "standard input"
-		body, err = io.ReadAll(env.Stdin)
+		body, err = bounded.ReadAll(env.Stdin, limit)
 	default:
 		body = []byte(c.Body)
 	}
 
+	if err != nil {
+		return nil, fmt.Errorf("read the body: %w", err)
+	}
+
 	// The codec would decode no bytes as a message without fields, although usually the step before has failed.
-	if err == nil && len(bytes.TrimSpace(body)) == 0 {
+	if len(bytes.TrimSpace(body)) == 0 {
 		return nil, UsageErrorf("the body in %s is empty; write {} for a command without fields", source)
 	}
 
-	return body, err
+	return body, nil
 }
 
 // encodeBody converts a command's JSON to protobuf, as the HTTP API does. In JSON, a processor of an older release

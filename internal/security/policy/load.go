@@ -17,6 +17,7 @@ import (
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 )
 
 // Source is a file of policies.
@@ -85,7 +86,7 @@ func ReadFiles(names ...string) ([]Source, error) {
 			continue
 		}
 
-		text, err := os.ReadFile(name)
+		text, err := bounded.ReadFile(name, bounded.MaxConfigFile)
 		if err != nil {
 			return nil, fmt.Errorf("%w: policies: %w", event.ErrConfig, err)
 		}
@@ -148,7 +149,13 @@ func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
 	var problems []*Problem
 	seen := map[string]*cedar.Policy{}
 	for _, src := range sources {
-		list, err := cedar.NewPolicyListFromBytes(src.Name, []byte(lineEnds.Replace(string(src.Text))))
+		text := lineEnds.Replace(string(src.Text))
+		if problem := checkOperators(src.Name, text); problem != nil {
+			problems = append(problems, problem)
+			continue
+		}
+
+		list, err := cedar.NewPolicyListFromBytes(src.Name, []byte(text))
 		if err != nil {
 			problems = append(problems, syntaxProblem(src, err))
 			continue
