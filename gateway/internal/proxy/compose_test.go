@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // A composite route requests its parts in parallel, and a part can use the result of another part. A failed part fails
@@ -146,5 +147,31 @@ func TestMisplacedQueryParameters(t *testing.T) {
 	} {
 		_, err := proxy.ParseTable("routes.yaml", []byte("routes: [{get: /all, parts: ["+part+"]}]"))
 		assert.ErrorContains(t, err, want, part)
+	}
+}
+
+func TestTheCallerGetsTheMessageOfAFailedPart(t *testing.T) {
+	for body, want := range map[string]string{
+		`{"error": "no such voucher"}`:                             "no such voucher",
+		`{"error": "Unprocessable", "message": "no such voucher"}`: "no such voucher",
+		`{"error": {"message": "no such voucher"}}`:                "no such voucher",
+		`{"detail": "no such voucher"}`:                            "no such voucher",
+		`{"errors": ["no such voucher"]}`:                          `{"errors": ["no such voucher"]}`,
+		"no such voucher\n":                                        "no such voucher",
+		"<html>no such voucher</html>":                             "",
+		strings.Repeat("ä", 1001):                                  strings.Repeat("ä", 1000),
+	} {
+		backend := func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", http.DetectContentType([]byte(body)))
+			w.WriteHeader(http.StatusUnprocessableEntity)
+			_, _ = io.WriteString(w, body)
+		}
+		got := withComposite(t, backend, compose.Part{Name: "voucher", Get: "/voucher"}).send("GET", "/all", "")
+
+		var problem httpserver.Problem
+		require.NoError(t, json.Unmarshal(got.body, &problem))
+		assert.Equal(t, http.StatusUnprocessableEntity, got.status, body)
+		assert.Equal(t, want, problem.Detail, body)
+		assert.Empty(t, problem.Errors, body)
 	}
 }

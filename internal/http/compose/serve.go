@@ -299,7 +299,13 @@ func (w *recorder) problem(p Part) *httpserver.Problem {
 // decodeProblem converts an error response to a problem.
 func (w *recorder) decodeProblem() *httpserver.Problem {
 	var decoded httpserver.Problem
-	_ = json.Unmarshal(w.Body.Bytes(), &decoded) // a third-party backend may use another format
+	if err := json.Unmarshal(w.Body.Bytes(), &decoded); err != nil { // a third-party backend may use another format
+		decoded.Errors = nil
+	}
+
+	if decoded.Detail == "" && decoded.Title == "" {
+		decoded.Detail = w.foreignMessage()
+	}
 
 	code := cmp.Or(decoded.Code, "part_failed")
 	title := cmp.Or(decoded.Title, http.StatusText(w.Status))
@@ -311,4 +317,28 @@ func (w *recorder) decodeProblem() *httpserver.Problem {
 	}
 
 	return problem
+}
+
+// messageFields are the members in which common frameworks put the message of an error, the most specific first.
+var messageFields = []string{"message", "error_description", "error.message", "error"}
+
+// maxMessage limits the message of a response that is not a problem, in characters.
+const maxMessage = 1000
+
+// foreignMessage returns the message of an error response that is not a problem. If JSON has no known member, the
+// message is the whole body. Other formats than JSON and plain text, such as the error page of a proxy, have none.
+func (w *recorder) foreignMessage() string {
+	message := string(w.text())
+	if json.Valid(w.text()) {
+		for _, field := range gjson.GetMany(message, messageFields...) {
+			if field.Str != "" {
+				message = field.Str
+				break
+			}
+		}
+	} else if !strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") {
+		return ""
+	}
+
+	return fmt.Sprintf("%.*s", maxMessage, message)
 }
