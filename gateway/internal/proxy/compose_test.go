@@ -175,3 +175,28 @@ func TestTheCallerGetsTheMessageOfAFailedPart(t *testing.T) {
 		assert.Empty(t, problem.Errors, body)
 	}
 }
+
+func TestPlaceholdersAcceptTheNamesOfOtherSystems(t *testing.T) {
+	backend := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/a" {
+			_, _ = io.WriteString(w, `{"customer-id": "c", "@this": {"größe": 2}, "ab": "wrong", "a*": "right"}`)
+			return
+		}
+
+		echo(w, r)
+	}
+	parts := []compose.Part{
+		{Name: "a", Get: "/a"},
+		{Name: "b", Get: "/b/{order-id}/{a.customer-id}/{a.@this.größe}/{a.a*}?size={query.page[max-size]}"},
+	}
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Backends = []proxy.Backend{{Name: "one", URL: startBackend(t, backend)}}
+		c.Table.Routes = []proxy.Route{
+			catchAllRoute("one"), {Methods: []string{"GET"}, Path: "/all/{order-id}", Parts: parts},
+		}
+	})
+
+	var got struct{ B echoed }
+	require.NoError(t, json.Unmarshal(f.send("GET", "/all/o?page[max-size]=5", "").body, &got))
+	assert.Equal(t, "/b/o/c/2/right?size=5", got.B.Target)
+}

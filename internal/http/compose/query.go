@@ -15,7 +15,7 @@ const queryName = "query"
 
 // passedParam matches a parameter in the query of a part whose value comes from the caller, such as
 // limit={query.size}. Group 1 is the name for the part, and group 2 is the name for the caller.
-var passedParam = regexp.MustCompile(`^([^={}]+)=\{` + queryName + `\.([A-Za-z0-9_.]+)\}$`)
+var passedParam = regexp.MustCompile(`^([^={}]+)=\{` + queryName + `\.((?:\.|` + nameChar + `)+)\}$`)
 
 // QueryParams returns the query parameters that the route accepts, which are those that its parts use.
 func (r Route) QueryParams() []api.QueryParam {

@@ -38,12 +38,16 @@ const errorsMember = "errors"
 // maxParts limits how many requests a single request can cause.
 const maxParts = 32
 
+// nameChar matches a character of a name in a placeholder. Backends choose these names, so it excludes only the
+// characters that delimit placeholders and the pieces of a URL.
+const nameChar = `[^.{}/?&=#\s]`
+
 var (
 	// partName matches a valid Part.Name.
 	partName = regexp.MustCompile(`^[a-z][A-Za-z0-9_]*$`)
 	// placeholder matches a variable of the path, such as {id}, or a field in the response of another part, such as
 	// {order.customer}. Group 1 is the first name, and group 2 is the rest, with its dots.
-	placeholder = regexp.MustCompile(`\{([A-Za-z0-9_]+)((?:\.[A-Za-z0-9_]+)*)\}`)
+	placeholder = regexp.MustCompile(`\{(` + nameChar + `+)((?:\.` + nameChar + `+)*)\}`)
 )
 
 // Check returns an error if the route is not valid.

@@ -245,7 +245,12 @@ func (r Route) value(
 		return "", source.problem
 	}
 
-	value := gjson.GetBytes(source.body, field)
+	path := strings.Split(field, ".")
+	for i := range path {
+		path[i] = gjson.Escape(path[i]) // characters such as @ and * are operators in gjson
+	}
+
+	value := gjson.GetBytes(source.body, strings.Join(path, "."))
 	if value.Type == gjson.JSON { // an object or an array cannot be part of a URL
 		return "", nil
 	}
