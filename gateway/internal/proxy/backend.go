@@ -20,9 +20,9 @@ type backend struct {
 	// inFlight is the concurrency limit for requests that get an immediate response. waiting is the limit for requests
 	// that may wait.
 	inFlight, waiting *admission
-	// transport sends the requests that may be repeated. freshTransport sends all others, and reuses a connection only
-	// within freshIdleTimeout.
-	transport, freshTransport *http.Transport
+	// pool is for the requests that may be repeated. freshPool is for all others, and reuses a connection only within
+	// freshIdleTimeout.
+	pool, freshPool connectionPool
 	// service is shared by the custom backends with the same host and port. It is nil for cqrsflow's roles, which
 	// match paths exactly and check permissions themselves.
 	service *service
@@ -56,13 +56,13 @@ func newBackend(cfg Backend) (*backend, error) {
 		}
 	}
 
-	out.transport = &http.Transport{
+	out.pool.transport = &http.Transport{
 		DialContext:         (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext,
 		TLSHandshakeTimeout: dialTimeout,
 		MaxIdleConns:        0, // no limit
 		// One connection for each slot of inFlight and of waiting.
 		MaxIdleConnsPerHost:   2 * cfg.MaxInFlight,
-		IdleConnTimeout:       90 * time.Second,
+		IdleConnTimeout:       connectionLifetime,
 		ExpectContinueTimeout: time.Second,
 		// Bodies are passed on as the backend has encoded them.
 		DisableCompression:     true,
@@ -71,8 +71,8 @@ func newBackend(cfg Backend) (*backend, error) {
 		// Backends are internal, so the environment's proxy is not used.
 		Proxy: nil,
 	}
-	out.freshTransport = out.transport.Clone()
-	out.freshTransport.IdleConnTimeout = freshIdleTimeout
+	out.freshPool.transport = out.pool.transport.Clone()
+	out.freshPool.transport.IdleConnTimeout = freshIdleTimeout
 	return out, nil
 }
 

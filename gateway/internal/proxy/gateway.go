@@ -174,8 +174,8 @@ var compressible = []string{
 // Close closes the idle connections to the backends.
 func (g *Gateway) Close() {
 	for _, b := range g.backends {
-		b.transport.CloseIdleConnections()
-		b.freshTransport.CloseIdleConnections()
+		b.pool.closeIdle()
+		b.freshPool.closeIdle()
 	}
 }
 
