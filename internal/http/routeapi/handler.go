@@ -3,6 +3,7 @@ package routeapi
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -144,6 +145,7 @@ func (h *Handler) run(call *api.Call, request *http.Request, body bufferedBody) 
 		return nil, overloaded(err, "requests")
 	}
 
+	began := time.Now()
 	traceID := call.Trace.TraceID
 	ctx := request.Context()
 	request.Body = io.NopCloser(bytes.NewReader(body.data))
@@ -177,6 +179,18 @@ func (h *Handler) run(call *api.Call, request *http.Request, body bufferedBody) 
 	case <-ctx.Done():
 	}
 
-	return nil, api.NewProblem(api.CodeTimeout,
-		"The request did not finish within "+h.route.Timeout.String()+". It may have had an effect.")
+	return nil, unfinished(ctx, began)
+}
+
+// unfinished returns the problem for a request whose context has ended. That can happen before the route's timeout,
+// because the server stops, or because a gateway in this process has a shorter timeout.
+func unfinished(ctx context.Context, began time.Time) error {
+	const precision = 10 * time.Millisecond
+	reason := "was interrupted after " + time.Since(began).Round(precision).String()
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		deadline, _ := ctx.Deadline()
+		reason = "did not finish within " + max(0, deadline.Sub(began)).Round(precision).String()
+	}
+
+	return api.NewProblem(api.CodeTimeout, "The request "+reason+". It may have had an effect.")
 }

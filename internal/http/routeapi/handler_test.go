@@ -182,3 +182,30 @@ func TestABrokenConnectionIsAnOutage(t *testing.T) {
 	handler := newHandler(func(http.ResponseWriter, *http.Request) error { return &pgconn.PgError{Code: "57P01"} })
 	require.Equal(t, http.StatusServiceUnavailable, serve(handler, httptest.NewRequest(http.MethodGet, "/", nil)).Code)
 }
+
+func TestAnUnfinishedRequestReportsItsRealDuration(t *testing.T) {
+	for _, c := range []struct {
+		timeout, stop time.Duration
+		want          string
+	}{
+		{timeout: time.Hour, stop: time.Hour, want: "did not finish within 1m0s."},
+		{timeout: 5 * time.Second, stop: time.Hour, want: "did not finish within 5s."},
+		{timeout: time.Hour, stop: 8 * time.Second, want: "was interrupted after 8s."},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			handler := newHandler(func(_ http.ResponseWriter, r *http.Request) error {
+				<-r.Context().Done()
+				return r.Context().Err()
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+			defer cancel()
+			defer time.AfterFunc(c.stop, cancel).Stop()
+
+			w := httptest.NewRecorder()
+			request := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
+			err := handler.Serve(&api.Call{Writer: w, Conn: w, Request: request})
+
+			require.Contains(t, api.ProblemOf(err).Detail, c.want)
+		})
+	}
+}
