@@ -83,3 +83,24 @@ routes:
 	assert.Equal(t, tool.ExitUsage, code)
 	assert.Contains(t, output, "callers can avoid the auth of the route /old/admin")
 }
+
+func TestConfigCheckRefusesTheMailSettingsThatTheStartRefuses(t *testing.T) {
+	for settings, want := range map[string]string{
+		`{mail_from: nobody}`:                             "identity.mail_from",
+		`{mail_language: "not a tag"}`:                    "identity.mail_language",
+		`{product: "Shop: Music"}`:                        "identity.product",
+		`{public_url: "https://shop.example/?a=b"}`:       "identity.public_url",
+		`{smtp: {addr: "mail:25", encryption: none}}`:     "without encryption",
+		`{smtp: {addr: "mail:25", helo: "not a host"}}`:   "identity.smtp.helo",
+		`{smtp: {addr: "mail:25", password: "unpaired"}}`: "identity.smtp.username",
+	} {
+		for _, flags := range [][]string{nil, {"--settings-only"}} {
+			code, output := checkConfigWith(t, "identity: "+settings, "unused", "", flags...)
+			assert.Equal(t, tool.ExitUsage, code, settings)
+			assert.Contains(t, output, want)
+		}
+	}
+
+	code, output := checkConfigWith(t, `identity: {smtp: {addr: "mail:587", username: shop}}`, "unused", "")
+	assert.Zero(t, code, "the sender and the password may come from elsewhere: %s", output)
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
@@ -71,13 +72,19 @@ type Config struct {
 	DevTenant string `key:"dev.tenant" help:"Tenant to which all users of the built-in accounts belong, for trying out an application with tenants. Only with the embedded Kafka."`
 }
 
-// Check returns an error if settings contradict each other. [cqrsflow.New] and the command line call it.
+// Check returns an error if settings are invalid or contradict each other. It ignores missing settings, and reads no
+// files. [cqrsflow.New] and the command line call it.
 func (c *Config) Check() error {
-	if c.Outbox != "" && c.SMTPAddr != "" {
+	switch {
+	case c.Outbox != "" && c.SMTPAddr != "":
 		return errors.New("both identity.outbox and identity.smtp.addr are given; set only one of them")
+	case c.PublicURL != "" && !identity.IsBaseURL(c.PublicURL):
+		return errors.New("identity.public_url must be a URL such as https://shop.example, without a query or fragment")
+	case !identity.IsProduct(c.Product):
+		return fmt.Errorf("identity.product is %q; it must not contain a colon or a line break", c.Product)
 	}
 
-	return nil
+	return c.checkMailValues()
 }
 
 // checkSettings reports the settings that the roles of a process require but that are missing. A local process (one

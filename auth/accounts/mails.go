@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -60,15 +61,41 @@ func newMailer(settings *config.Settings, cfg *Config) (mail.Mailer, error) {
 	return outbox, nil
 }
 
-func newSMTP(settings *config.Settings, cfg *Config) (_ *mail.SMTP, err error) {
-	smtpConfig := mail.SMTPConfig{
-		Addr:       cfg.SMTPAddr,
-		From:       cfg.MailFrom,
-		Username:   cfg.SMTPUsername,
-		Password:   secret.Of(cfg.SMTPPassword),
-		Encryption: mail.Encryption(cfg.SMTPEncryption),
-		HELO:       cfg.SMTPHELO,
+func (c *Config) smtpConfig() mail.SMTPConfig {
+	return mail.SMTPConfig{
+		Addr:       c.SMTPAddr,
+		From:       c.MailFrom,
+		Username:   c.SMTPUsername,
+		Password:   secret.Of(c.SMTPPassword),
+		Encryption: mail.Encryption(c.SMTPEncryption),
+		HELO:       c.SMTPHELO,
 	}
+}
+
+// checkMailValues applies the checks of the mailers to the settings that are given.
+func (c *Config) checkMailValues() error {
+	if _, ok := mail.ParseLanguage(c.MailLanguage); !ok && c.MailLanguage != "" {
+		return fmt.Errorf("identity.mail_language is %q; it must be a language tag such as de or pt-BR", c.MailLanguage)
+	}
+
+	smtpConfig := c.smtpConfig()
+	smtpConfig.From = cmp.Or(c.MailFrom, "missing@example.com") // checkSettings reports a missing sender
+	if err := mail.CheckSender(smtpConfig.From); err != nil {
+		return fmt.Errorf("identity.mail_from: %w", err)
+	}
+	if c.SMTPAddr == "" {
+		return nil
+	}
+
+	if _, err := mail.NewSMTP(smtpConfig); err != nil {
+		return fmt.Errorf("identity.smtp: %w", err)
+	}
+
+	return nil
+}
+
+func newSMTP(settings *config.Settings, cfg *Config) (_ *mail.SMTP, err error) {
+	smtpConfig := cfg.smtpConfig()
 	if cfg.SMTPCAFile != "" {
 		if smtpConfig.RootCAs, err = config.LoadCAs(cfg.SMTPCAFile, "identity.smtp.ca_file"); err != nil {
 			return nil, err

@@ -161,9 +161,9 @@ func (c *Config) validate() error {
 	c.Roles = slices.Compact(allRoles)
 
 	switch {
-	case !isBaseURL(c.PublicURL):
+	case !IsBaseURL(c.PublicURL):
 		return configError("PublicURL is %q; it must be a URL such as https://shop.example", c.PublicURL)
-	case strings.ContainsAny(c.Product, ":\r\n"):
+	case !IsProduct(c.Product):
 		return configError("Product is %q; it must not contain a colon or a line break", c.Product)
 	case c.SessionLifetime < time.Minute || c.SessionLifetime > maxSessionDuration:
 		return configError("SessionLifetime is %v; it must be 1m to 8760h", c.SessionLifetime)
@@ -177,8 +177,11 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// isBaseURL reports whether text is an HTTP or HTTPS URL with a host, and without a query or fragment.
-func isBaseURL(text string) bool {
+// IsProduct reports whether name fits into the subject of a mail and into the label of an authenticator app.
+func IsProduct(name string) bool { return !strings.ContainsAny(name, ":\r\n") }
+
+// IsBaseURL reports whether text is an HTTP or HTTPS URL with a host, and without a query or fragment.
+func IsBaseURL(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil {
 		return false

@@ -83,6 +83,12 @@ func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error)
 	return msg, nil
 }
 
+// CheckSender returns an error that wraps event.ErrConfig unless text can be the sender of mails.
+func CheckSender(text string) error {
+	_, err := parseSender(text)
+	return err
+}
+
 // parseSender parses the sender's address, which may have a name. It converts the domain to ASCII (IDNA), because the
 // domain also appears in the Message-ID and in the greeting. Its error wraps event.ErrConfig.
 func parseSender(text string) (mail.Address, error) {
