@@ -83,6 +83,14 @@ func (t *Topology) planSharedSettings(ctx context.Context, plan *Plan) error {
 	return err
 }
 
+// verifyShared checks the shared topics that exist.
+func (t *Topology) verifyShared(ctx context.Context) (findings []Finding, err error) {
+	err = t.eachShared(ctx, func(topic sharedTopic, found observedTopic) {
+		findings = append(findings, t.cfg.verifyTopic(topic.like, topic.name, topic.kind, found)...)
+	})
+	return withoutAggregate(findings), err
+}
+
 func withoutAggregate(findings []Finding) []Finding {
 	for i := range findings {
 		findings[i].Aggregate = ""

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 // applyWithKeys creates all topics of a log with personal data, and the shared topics.
@@ -38,4 +39,16 @@ func TestAForbiddenSegmentAgeOfTheKeysTopicIsANote(t *testing.T) {
 	}
 
 	assert.Equal(t, Note, levels["cqrsflow.keys"])
+}
+
+func TestVerifyChecksTheSharedTopics(t *testing.T) {
+	top, _ := applyWithKeys(t)
+	unclean := kadm.AlterConfig{Op: kadm.SetConfig, Name: uncleanElection, Value: new("true")}
+	require.NoError(t, top.alterSetting(testContext(t), "cqrsflow.keys", unclean))
+
+	findings, err := top.Verify(testContext(t))
+	require.NoError(t, err)
+	require.Len(t, findings, 1)
+	assert.Equal(t, Problem, findings[0].Level)
+	assert.Equal(t, "cqrsflow.keys", findings[0].Topic)
 }

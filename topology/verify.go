@@ -50,6 +50,12 @@ func (t *Topology) Verify(ctx context.Context) ([]Finding, error) {
 	}
 
 	findings := t.cfg.verify(seen, t.aggregates)
+	shared, err := t.verifyShared(ctx)
+	findings = append(findings, shared...)
+	if err != nil {
+		return findings, err
+	}
+
 	truncated, err := t.findTruncations(ctx, seen)
 	return append(findings, truncated...), err
 }
