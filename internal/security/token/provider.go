@@ -125,9 +125,6 @@ func (p *Provider) prepare() (err error) {
 		}
 	}
 
-	if roles := unique(slices.Collect(maps.Values(p.Roles))); len(roles) > signature.MaxRoles {
-		return fmt.Errorf("roles: they are mapped to %d roles; at most %d are possible", len(roles), signature.MaxRoles)
-	}
 	if p.Console != nil && len(p.Console.Scopes) == 0 {
 		p.Console.Scopes = []string{"openid"}
 	}
@@ -165,6 +162,10 @@ func (p *Provider) complete(claims *Claims, head header, raw map[string]any) err
 	}
 
 	claims.Roles = unique(claims.Roles)
+	if len(claims.Roles) > signature.MaxRoles { // Dropping a role would evade the policies that forbid something to it.
+		return reject("it gives the user %d roles, and at most %d are allowed", len(claims.Roles), signature.MaxRoles)
+	}
+
 	if p.TenantClaim != "" {
 		claims.Tenant = tenantIn(findClaim(raw, p.TenantClaim))
 		if event.CheckTenant(claims.Tenant) != nil {
