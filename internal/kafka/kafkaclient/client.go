@@ -18,6 +18,7 @@ import (
 // maxBatch is the maximum size of a decompressed batch, in bytes. It has room for the largest event that can be
 // configured, 100 MiB. A larger batch would be a mistake or an attack: a few compressed kilobytes can become gigabytes.
 // For such a batch, polls return kgo.ErrDecompressTooLarge, and the client reads no further in that partition.
+// Readers of commands topics use package commandbatch instead.
 const maxBatch = 128 << 20
 
 // New returns a client with the options. The client adjusts the size of its fetches to the memory budget, but never

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -29,7 +30,7 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 	startAt := func(offset int64) map[string]map[int32]kgo.Offset {
 		return map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().At(offset)}}
 	}
-	reader, err := kafkaclient.NewReader(opts,
+	reader, err := kafkaclient.NewReader(slices.Concat(opts, commandbatch.ReaderOptions(topic)),
 		kgo.ConsumePartitions(startAt(offsets[0])),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.FetchMaxWait(100*time.Millisecond),

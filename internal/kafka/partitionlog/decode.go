@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 )
 
 // The layout of a record batch (https://kafka.apache.org/documentation/#recordbatch), in bytes from its start.
@@ -75,6 +77,8 @@ func firstBatch(batches []byte) (batch, rest []byte, err error) {
 // decoder decodes the records of batches. To avoid allocations, it reuses one kgo.Record for all of them.
 type decoder struct {
 	decompress kgo.Decompressor
+	// readsCommands is true for a commands topic, whose decompressor leaves out the records of an oversized batch.
+	readsCommands bool
 	// buf is the reused buffer for decompressed batches.
 	buf    []byte
 	record kgo.Record
@@ -89,6 +93,10 @@ type decoder struct {
 func newDecoder(s Span) *decoder {
 	d := &decoder{record: kgo.Record{Topic: s.Topic, Partition: s.Partition}, aborting: map[int64]bool{}}
 	d.decompress = kgo.DefaultDecompressor(d)
+	if d.readsCommands = commandbatch.IsCommandsTopic(s.Topic); d.readsCommands {
+		d.decompress = commandbatch.NewDecompressor(commandbatch.AnyCommand)
+	}
+
 	return d
 }
 
@@ -168,6 +176,10 @@ func (d *decoder) decodeBatch(visit func(*kgo.Record) error) error {
 
 	records := kbin.Reader{Src: data}
 	for range batch.NumRecords {
+		if d.readsCommands && len(records.Src) == 0 {
+			break
+		}
+
 		size := int(records.Varint())
 		fields := kbin.Reader{Src: records.Span(size)}
 		fields.Int8() // attributes, which are not used

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -100,6 +101,10 @@ func ParseCommand(
 			err = fmt.Errorf("%w: header %s is %q; it must be %s", event.ErrMalformed, header, clip(value), want)
 		}
 	}
+	if len(rec.Headers) > commandbatch.MaxHeaders {
+		err = fmt.Errorf("%w: %s", event.ErrMalformed, commandbatch.TooManyHeaders(len(rec.Headers)))
+	}
+
 	mediaType = JSON
 	command.OmitsAuth = true
 	var subject []byte
@@ -232,6 +237,8 @@ func ParseCommand(
 			if len(hdr.Value) <= maxAwaitedEvents { // without the list, the outcome only has more states
 				command.AwaitedEvents = strings.Split(string(hdr.Value), ",")
 			}
+		case commandbatch.RefusalHeader:
+			err = fmt.Errorf("%w: %.256s", event.ErrMalformed, hdr.Value)
 		case hSpecVersion:
 			if unsafeString(hdr.Value) != "1.0" {
 				malformed(hSpecVersion, hdr.Value, "1.0")

@@ -1,4 +1,4 @@
-// Package maxsize defines the limits of IDs and metadata. All lengths are in bytes.
+// Package maxsize defines the limits of IDs, metadata and commands. All lengths are in bytes.
 package maxsize
 
 const (
@@ -17,3 +17,9 @@ const (
 	// MetadataValue is the maximum length of a value in event.Metadata.
 	MetadataValue = 128
 )
+
+// Command returns the maximum size of a command's body, for the maximum size of an event.
+func Command(eventBytes int) int {
+	const fitsDefaultRecord = 960_000 // with its headers, under Kafka's default limits
+	return max(fitsDefaultRecord, eventBytes)
+}

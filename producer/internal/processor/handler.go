@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 )
 
@@ -209,6 +210,11 @@ func (h *commandHandler) process(
 	// 1. Decode and validate.
 	if parseErr != nil {
 		return invalid(wire.CodeMalformed, parseErr.Error(), nil)
+	}
+
+	if limit := maxsize.Command(part.limits.eventBytes); len(rec.Value) > limit {
+		return invalid(wire.CodeMalformed,
+			fmt.Sprintf("the value has %d bytes; a command may have at most %d", len(rec.Value), limit), nil)
 	}
 
 	typ, code, reason := part.target(cmd)

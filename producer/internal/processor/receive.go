@@ -3,13 +3,11 @@ package processor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -58,7 +56,6 @@ func (w *worker) serve(ctx, sessionCtx context.Context, sess *txn.Session) error
 			aborts = 0
 		}
 
-		w.stopAtOversizedBatches(fetches)
 		if err := w.repairTorn(ctx, sessionCtx, sess); err != nil {
 			return err
 		}
@@ -119,20 +116,6 @@ func (w *worker) handleFetchErrors(sessionCtx context.Context, client *kgo.Clien
 			if o := w.servingPartition(topicPartition{topic, number}); o != nil {
 				w.restoreAgain(sessionCtx, client, o)
 			}
-		}
-	})
-}
-
-// stopAtOversizedBatches stops each partition that has reached a batch too large to decompress, because the client
-// cannot read past such a batch. The records before the batch must have been decided. If their transaction was aborted,
-// the client reports the batch again.
-func (w *worker) stopAtOversizedBatches(fetches kgo.Fetches) {
-	fetches.EachError(func(topic string, n int32, err error) {
-		if large, ok := errors.AsType[*kgo.ErrDecompressTooLarge](err); ok {
-			w.stop(topicPartition{topic, n},
-				fmt.Errorf("%w: %w; if these records are not needed, delete the records before offset %d with "+
-					"kafka-delete-records, and restart the processor",
-					event.ErrCorrupt, err, large.NextOffset))
 		}
 	})
 }

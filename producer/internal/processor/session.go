@@ -13,7 +13,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 )
 
@@ -104,16 +106,16 @@ func (w *worker) sessionConfig(sessionCtx context.Context, offsets kadm.TopicsSe
 	cfg := &w.p.cfg
 	return txn.Config{
 		Kafka: cfg.Kafka,
-		Consumer: []kgo.Opt{
+		Consumer: append(commandbatch.ClientOptions(maxsize.Command(cfg.EventBytes)),
 			kgo.ConsumeTopics(slices.Collect(maps.Keys(w.p.types))...),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 			kgo.FetchMaxWait(fetchWait),
 			kgo.FetchMaxBytes(int32(cfg.BatchBytes)),
 			kgo.SessionTimeout(cfg.SessionTimeout),
 			kgo.HeartbeatInterval(min(heartbeatInterval, cfg.SessionTimeout/3)),
-			kgo.RebalanceTimeout(cfg.TransactionTimeout + rejoinTimeout),
+			kgo.RebalanceTimeout(cfg.TransactionTimeout+rejoinTimeout),
 			kgo.WithHooks(groupErrorHook{w, sessionCtx}),
-		},
+		),
 		Producer: []kgo.Opt{kgo.ProducerBatchMaxBytes(int32(cfg.producerBatchBytes()))},
 		Group:    cfg.group,
 		ID:       w.id,

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
@@ -42,7 +44,7 @@ func newSpanReader(opts []kgo.Opt, offsets span, onRead func(int64)) (*spanReade
 		return reader, nil
 	}
 
-	client, err := kafkaclient.NewReader(opts,
+	client, err := kafkaclient.NewReader(slices.Concat(opts, commandbatch.ReaderOptions(offsets.topic)),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 			offsets.topic: {offsets.partition: kgo.NewOffset().At(offsets.from)},
 		}),

@@ -10,17 +10,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 )
 
 const (
 	// maxBatchRecords limits the records of a batch. A record of 7 bytes takes about 200 bytes once it is decoded, so
 	// the client's limit for decompressed bytes does not protect the memory by itself.
 	maxBatchRecords = 1_000_000
+	// maxBatchHeaders does the same for the headers of a batch, which grow from 2 bytes to headerBytes.
+	maxBatchHeaders = 5_000_000
 	// maxDecodedBytes is the memory after which the remaining batches of a partition's response are left for the next
 	// fetch. A response can contain dozens of batches that are each just below the client's limit.
 	maxDecodedBytes = 16 << 20
-	// recordBytes is the approximate memory of a decoded record, without its content.
-	recordBytes = 200
+	// recordBytes and headerBytes are the approximate memory of a decoded record and header, without their content.
+	recordBytes, headerBytes = 200, 40
 )
 
 // The layout of a batch (https://kafka.apache.org/documentation/#recordbatch). The messages of the formats before Kafka
@@ -123,7 +127,11 @@ func (r *Reader) decodeBatches(p *partition, result *kmsg.FetchResponseTopicPart
 		}
 
 		records = append(records, decoded...)
-		memory += size + len(decoded)*recordBytes
+		memory += size
+		for _, record := range decoded {
+			memory += recordBytes + len(record.Headers)*headerBytes
+		}
+
 		next = max(next, b.end)
 	}
 
@@ -145,7 +153,7 @@ func (r *Reader) decodeBatch(
 	decoded, _ := kgo.ProcessFetchPartition(
 		kgo.ProcessFetchPartitionOpts{Topic: r.topic, Partition: number, Offset: from},
 		&kmsg.FetchResponseTopicPartition{Partition: number, RecordBatches: b.encoded},
-		decompressor,
+		headerLimiter{decompressor},
 		func(metrics kgo.FetchBatchMetrics) { read = metrics })
 	switch {
 	case errors.Is(decoded.Err, kgo.ErrMaxDecompress):
@@ -159,6 +167,19 @@ func (r *Reader) decodeBatch(
 	}
 
 	return decoded.Records, read.UncompressedBytes, nil
+}
+
+// headerLimiter is a decompressor that fails for a batch with too many headers, before they are decoded.
+type headerLimiter struct{ inner kgo.Decompressor }
+
+// Decompress implements kgo.Decompressor.
+func (l headerLimiter) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	records, err := l.inner.Decompress(src, codec)
+	if headers := commandbatch.Measure(records).Headers; headers > maxBatchHeaders {
+		return nil, fmt.Errorf("it has %d headers; at most %d are allowed", headers, maxBatchHeaders)
+	}
+
+	return records, err
 }
 
 func (r *Reader) recordForUnreadable(p *partition, b batch, first int64, cause error) *kgo.Record {

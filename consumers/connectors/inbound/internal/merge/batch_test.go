@@ -49,6 +49,22 @@ func TestOversizedBatchAffectsNoOtherRecord(t *testing.T) {
 	}
 }
 
+func TestBatchWithTooManyHeadersIsNotDecoded(t *testing.T) {
+	t.Parallel()
+	record := binary.AppendVarint(make([]byte, 5), maxBatchHeaders+1) // after five empty fields
+	record = append(record, make([]byte, 2*(maxBatchHeaders+1))...)
+	compressor, err := kgo.DefaultCompressor(kgo.ZstdCompression())
+	require.NoError(t, err)
+	encoded := encodeBatch(0, func(b *kmsg.RecordBatch) {
+		b.Attributes = int16(kgo.CodecZstd)
+		b.Records, _ = compressor.Compress(new(bytes.Buffer), append(binary.AppendVarint(nil, int64(len(record))),
+			record...))
+	}, "")
+
+	_, _, err = new(Reader).decodeBatch(0, splitBatches(encoded, 1)[0], 0, kgo.DefaultDecompressor())
+	require.ErrorContains(t, err, "it has 5000001 headers")
+}
+
 func describe(records []*kgo.Record) (descriptions []string) {
 	for _, record := range records {
 		if Unreadable(record) != nil {
