@@ -34,7 +34,7 @@ func JSON(m proto.Message) ([]byte, error) { return codec.JSON(m) }
 // enum value can be given by its word, its name or its number. Errors wrap [event.ErrMalformed], and are fit for
 // clients.
 func ParseJSON(data []byte, m proto.Message) error {
-	if err := codec.Unmarshal(codec.ContentTypeJSON, data, m); err != nil {
+	if err := codec.UnmarshalInput(codec.ContentTypeJSON, data, m); err != nil {
 		return err
 	}
 

@@ -69,7 +69,7 @@ func (c Protobuf) DecodeCommand(typ, contentType string, data []byte) (any, erro
 		return nil, err
 	}
 
-	if err := codec.Unmarshal(contentType, data, m); err != nil {
+	if err := codec.UnmarshalInput(contentType, data, m); err != nil {
 		return nil, err
 	}
 

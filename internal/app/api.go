@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -80,6 +81,7 @@ func (a *App) apiConfig(ctx context.Context, services *program.Services) (apiser
 		Streams:      services.Streams,
 		MaxBody:      maxBody,
 		MaxBatchBody: max(minBatchBodyLimit, maxBody),
+		MaxCommand:   maxsize.Command(int(a.settings.Processor.EventBytes)),
 		Reactions: func(e *event.Envelope) []string {
 			return consumerserver.ReactionIDs(prog.Reactors, prog.Deadlines, e)
 		},

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
@@ -76,6 +77,8 @@ type Config struct {
 	MaxBody int64
 	// MaxBatchBody limits the body of a batch, in bytes. The default is 16 MiB.
 	MaxBatchBody int64
+	// MaxCommand limits a command after it has been encoded as protobuf, in bytes. The default is 960,000.
+	MaxCommand int
 	// Now returns the time at which previews are decided. The default is time.Now.
 	Now func() time.Time
 	// Tracer starts a span for every request whose trace is sampled. If nil, there are no spans.
@@ -87,6 +90,7 @@ type Config struct {
 func (c *Config) setDefaults() {
 	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
 	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, defaultMaxBatchBody)
+	c.MaxCommand = cmp.Or(c.MaxCommand, maxsize.Command(0))
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Streams == nil {
 		c.Streams = sse.New(sse.Config{})

@@ -8,9 +8,15 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
@@ -53,4 +59,61 @@ func TestLargeBodiesWaitForRoom(t *testing.T) {
 	sending.Wait()
 	f.do(http.MethodPost, "/v1/commands", strings.Repeat("\n", large-1), "Content-Type", "application/x-ndjson").
 		want(200)
+}
+
+func TestSmallBodiesThatDecodeToMuchWaitForRoom(t *testing.T) {
+	dense := `{"lines":[` + strings.Repeat("{},", 1_999) + "{}]}"
+	for path, body := range map[string]string{
+		"/v1/orders/o1/place": dense,
+		"/v1/commands":        `{"aggregate":"order","id":"o1","command":"place","data":` + dense + "}",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			const requests = 250
+			var decoded atomic.Int64
+			proceed := make(chan struct{})
+			f := newFixture(t, func(c *setup) {
+				c.Check = func(*aggregates.Type, any) *event.FieldError {
+					decoded.Add(1)
+					<-proceed
+					return &event.FieldError{Field: "lines", Message: "is too long"}
+				}
+			})
+			var sending sync.WaitGroup
+			for range requests {
+				sending.Go(func() { f.send(httptest.NewRequest(http.MethodPost, path, strings.NewReader(body))) })
+			}
+
+			synctest.Wait()
+			atOnce := decoded.Load()
+			close(proceed)
+			sending.Wait()
+			require.Less(t, atOnce, int64(200), path)
+			require.EqualValues(t, requests, decoded.Load(), path)
+		})
+	}
+}
+
+func TestBodyWithTooManyMessagesIsRefused(t *testing.T) {
+	body := `{"lines":[` + strings.Repeat("{},", 315_000) + "{}]}"
+	problem := newFixture(t).do(http.MethodPost, "/v1/orders/o1/place", body).want(400).problem()
+	require.Contains(t, problem.Detail, "more than 100000 nested messages")
+}
+
+func TestErrorsDoNotRepeatAHugeName(t *testing.T) {
+	f := newFixture(t)
+	body := `{"` + strings.Repeat("x", 500_000) + `":1}`
+	for _, response := range []reply{
+		f.do(http.MethodPost, "/v1/orders/o1/place", body),
+		f.do(http.MethodPost, "/v1/commands", body, "Content-Type", "application/x-ndjson"),
+	} {
+		require.Less(t, len(response.body), 3000)
+		require.Contains(t, response.body, "unknown field")
+	}
+}
+
+func TestLimitOfCommandsCanBeRaised(t *testing.T) {
+	f := newFixture(t, func(c *setup) { c.MaxCommand = 1 << 20 })
+	body := `{"text":"` + strings.Repeat("a", 1_000_000) + `"}`
+	problem := f.do(http.MethodPost, "/v1/orders/o1/annotate", body).want(422).problem()
+	require.NotEmpty(t, problem.CommandID, "the command was published, and then validated")
 }

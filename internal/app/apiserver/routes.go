@@ -36,6 +36,7 @@ func (a *API) addRoutes() {
 		Preparer:     a.cfg.Preparer,
 		MaxBody:      a.cfg.MaxBody,
 		MaxBatchBody: a.cfg.MaxBatchBody,
+		MaxCommand:   a.cfg.MaxCommand,
 		Logger:       a.cfg.Logger,
 	}, a.cfg.Reads)
 	queries, serveLive := queryserver.HTTPRoutes(queryserver.HTTPConfig{

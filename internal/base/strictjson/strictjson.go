@@ -24,7 +24,7 @@ func Decode(data []byte, target any) error {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(target); err != nil {
-		return err
+		return Shorten(err)
 	}
 
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
@@ -37,6 +37,17 @@ func Decode(data []byte, target any) error {
 	}
 
 	return CheckUnicode(data)
+}
+
+// Shorten returns a decoder's error without the end of a long text. Decoders quote names and values in full.
+func Shorten(err error) error {
+	const maxBytes = 1000
+	text := err.Error()
+	if len(text) <= maxBytes {
+		return err
+	}
+
+	return errors.New(strings.ToValidUTF8(text[:maxBytes], "") + "…")
 }
 
 // CheckUnicode returns an error if a valid JSON value contains invalid UTF-8 or half a surrogate pair. encoding/json

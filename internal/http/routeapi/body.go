@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // The large bodies of a route share a memory limit, because anyone can send them to a public route. The limit is
@@ -18,6 +19,8 @@ const (
 	smallBody     = 64 << 10
 	minBodyMemory = 64 << 20
 	largeBodies   = 4
+	// usualGrowth is how many times larger than its text ordinary JSON is when it is decoded.
+	usualGrowth = 8
 )
 
 // bufferedBody is the complete body of a request.
@@ -51,7 +54,7 @@ func (h *Handler) readBody(call *api.Call) (bufferedBody, error) {
 	}
 
 	if len(beginning) <= smallBody {
-		return bufferedBody{data: beginning}, nil
+		return h.reserveDecoding(call, bufferedBody{data: beginning})
 	}
 
 	size := call.Request.ContentLength
@@ -70,7 +73,25 @@ func (h *Handler) readBody(call *api.Call) (bufferedBody, error) {
 		return bufferedBody{}, h.bodyProblem(err)
 	}
 
-	return bufferedBody{data: data, releaseMemory: release}, nil
+	return h.reserveDecoding(call, bufferedBody{data: data, releaseMemory: release})
+}
+
+// reserveDecoding also counts the decoded size of a body that would grow far more than usual, such as a long list of
+// empty objects. After an error, the body has been released.
+func (h *Handler) reserveDecoding(call *api.Call, body bufferedBody) (bufferedBody, error) {
+	size := codec.DecodedSize(body.data)
+	if size <= usualGrowth*int64(max(len(body.data), smallBody)) {
+		return body, nil
+	}
+
+	// The reservation replaces that of the bytes, so that a single body always fits into its caller's share.
+	body.release()
+	release, err := h.bodyMemory.TryAcquire(call.Holder(), min(size, max(minBodyMemory/2, 2*h.route.MaxBody)))
+	if err != nil {
+		return bufferedBody{}, overloaded(err, "large requests")
+	}
+
+	return bufferedBody{data: body.data, releaseMemory: release}, nil
 }
 
 // bodyProblem returns the problem for an error while a body was read.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 )
 
 // The content types of bodies. JSON means protobuf JSON (https://protobuf.dev/programming-guides/json/). A body without
@@ -41,7 +42,8 @@ func describeMalformed(m proto.Message, err error) error {
 		return nil
 	}
 
-	return fmt.Errorf("%w: %s: %w", event.ErrMalformed, m.ProtoReflect().Descriptor().FullName(), err)
+	return fmt.Errorf("%w: %s: %w", event.ErrMalformed, m.ProtoReflect().Descriptor().FullName(),
+		strictjson.Shorten(err))
 }
 
 func unmarshal(binary proto.UnmarshalOptions, contentType string, data []byte, m proto.Message) error {

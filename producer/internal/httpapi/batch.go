@@ -246,6 +246,12 @@ func (h *Handler) readLine(
 		return submission{}, api.NewProblem(api.CodeMalformed, "The line is not valid UTF-8.")
 	}
 
+	release, err := h.reserveDecoding(call, line)
+	if err != nil {
+		return submission{}, err
+	}
+	defer release()
+
 	switch err := strictjson.Decode(line, &input); {
 	case errors.Is(err, strictjson.ErrTrailingData):
 		return submission{}, api.NewProblem(api.CodeMalformed,

@@ -32,6 +32,7 @@ type Config struct {
 	Preparer     Preparer
 	MaxBody      int64
 	MaxBatchBody int64
+	MaxCommand   int
 	Logger       *slog.Logger
 }
 
@@ -41,15 +42,18 @@ type Handler struct {
 	service Reads
 	// bodyMemory limits the memory of large request bodies, in bytes.
 	bodyMemory *share.Pool
-	subjects   subjectLimiter
+	// decodedMemory limits the memory of decoded commands, in bytes.
+	decodedMemory *share.Pool
+	subjects      subjectLimiter
 }
 
 // New returns a Handler that uses the service for permissions and reads.
 func New(cfg Config, service Reads) *Handler {
 	return &Handler{
-		cfg:        cfg,
-		service:    service,
-		bodyMemory: share.NewPool(api.LargeBodies * cfg.MaxBatchBody),
+		cfg:           cfg,
+		service:       service,
+		bodyMemory:    share.NewPool(api.LargeBodies * cfg.MaxBatchBody),
+		decodedMemory: share.NewPool(decodingMemory),
 	}
 }
 

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 const (
@@ -14,31 +16,45 @@ const (
 	smallBody = 64 << 10
 	// memoryWait is how long a large body waits for memory.
 	memoryWait = 10 * time.Second
+	// decodingMemory limits the memory of the commands that are being decoded and prepared, in bytes.
+	decodingMemory = 128 << 20
 )
 
 // reserveMemory limits the total memory of large bodies, regardless of how many callers send them and how slowly. It
 // waits until enough memory is free within the caller's share. The memory is released when the response has been
 // written. If the size is unknown (-1), maxSize bytes are reserved.
-func (h *Handler) reserveMemory(call *api.Call, size, maxSize int64) error {
+func (h *Handler) reserveMemory(call *api.Call, size, maxSize int64) (err error) {
 	if size < 0 {
 		size = maxSize
 	}
+
+	call.ReleaseMemory, err = acquire(call, h.bodyMemory, size)
+	return err
+}
+
+// reserveDecoding waits for the memory that a command's JSON takes once it is decoded, which can be fifty times its
+// size. Call release when only the encoded command is left.
+func (h *Handler) reserveDecoding(call *api.Call, json []byte) (release func(), err error) {
+	// Even the largest body leaves room for other callers.
+	return acquire(call, h.decodedMemory, min(codec.DecodedSize(json), decodingMemory/4))
+}
+
+// acquire waits for size bytes of a pool, unless the size is small. Its error is a problem.
+func acquire(call *api.Call, pool *share.Pool, size int64) (release func(), err error) {
 	if size <= smallBody {
-		return nil
+		return func() {}, nil
 	}
 
 	ctx, cancel := context.WithTimeout(call.Request.Context(), memoryWait)
 	defer cancel()
-	release, err := h.bodyMemory.Acquire(ctx, call.Holder(), size)
-	if err != nil {
+	if release, err = pool.Acquire(ctx, call.Holder(), size); err != nil {
 		problem := api.NewProblem(api.CodeUnavailable,
 			"Too many large requests are in progress; nothing was done.")
-		return &api.CausedProblem{
+		return nil, &api.CausedProblem{
 			Problem: problem.WithHeader("Retry-After", "1"),
 			Cause:   fmt.Errorf("memory for %d bytes: %w", size, err),
 		}
 	}
 
-	call.ReleaseMemory = release
-	return nil
+	return release, nil
 }

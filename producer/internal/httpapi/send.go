@@ -277,6 +277,12 @@ func (h *Handler) readCommand(call *api.Call, prefer api.Preferences) (submissio
 		return submission{}, err
 	}
 
+	release, err := h.reserveDecoding(call, data)
+	if err != nil {
+		return submission{}, err
+	}
+	defer release()
+
 	sub := submission{aggregate: typ, path: call.Request.URL.EscapedPath(), hasKey: hasKey}
 	sub.command, err = h.newCommand(call, typ, commandType, call.Stream, key, expected, prefer)
 	if err != nil {
@@ -396,8 +402,8 @@ func (h *Handler) encodeCommand(
 	if err != nil {
 		return "", nil, err
 	}
-	if len(body) > maxRecord {
-		return "", nil, api.TooLarge(maxRecord)
+	if len(body) > h.cfg.MaxCommand {
+		return "", nil, api.TooLarge(int64(h.cfg.MaxCommand))
 	}
 
 	if err := h.limitSubjects(call, decoded.(proto.Message)); err != nil {
@@ -406,9 +412,6 @@ func (h *Handler) encodeCommand(
 
 	return codec.ContentTypeProtobuf, body, nil
 }
-
-// maxRecord is the largest body that fits, with its headers, into a record under Kafka's default limits.
-const maxRecord = 960_000
 
 // readBody reads a body of at most limit bytes, which must have one of the media types. An empty body may have any
 // type.
