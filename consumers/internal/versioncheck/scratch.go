@@ -152,7 +152,7 @@ func sortByTime(events []event.Recorded) {
 	})
 }
 
-// checkSelfContained fails if the transaction has used a table outside of its schema, whose rows can change at any time.
+// checkSelfContained fails if the transaction has used a table outside of its schema, whose rows can change.
 func checkSelfContained(ctx context.Context, tx pgx.Tx) error {
 	var outside *string
 	err := tx.QueryRow(ctx, `SELECT min(c.oid::regclass::text) FROM pg_locks l JOIN pg_class c ON c.oid = l.relation
