@@ -2,16 +2,12 @@ package server
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/producer/internal/publisher"
 )
 
@@ -45,7 +41,8 @@ func LazyPublisher(env *process.Env, logs []string, observer Observer) (Publishe
 	measured := newPublisherMetrics()
 	lazy := &lazyPublisher{ops: env.Ops}
 	lazy.cfg = PublisherConfig{
-		Kafka:      slices.Concat(env.Kafka, roomForCommands(int(env.Settings.Processor.EventBytes))),
+		Kafka:      env.Kafka,
+		EventBytes: int(env.Settings.Processor.EventBytes),
 		Prefix:     env.Settings.General.Prefix,
 		Aggregates: logs,
 		OnWaitEnd: func(aggregate string, took time.Duration, err error) {
@@ -64,15 +61,6 @@ func LazyPublisher(env *process.Env, logs []string, observer Observer) (Publishe
 
 	env.Group.Defer("publisher", lazy.close)
 	return lazy.get, env.Register(measured.collectors()...)
-}
-
-// roomForCommands returns the options with which a client can write the largest command.
-func roomForCommands(eventBytes int) []kgo.Opt {
-	// With the default settings, a batch then stays within the brokers' default limit.
-	const keyAndHeaders = 40_000
-	const defaultMaxRequest = 100 << 20 // of the client and of the brokers
-	batch := int32(maxsize.Command(eventBytes) + keyAndHeaders)
-	return []kgo.Opt{kgo.ProducerBatchMaxBytes(batch), kgo.BrokerMaxWriteBytes(max(defaultMaxRequest, batch))}
 }
 
 // lazyPublisher starts a publisher when it is first needed. It is safe for concurrent use.

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/producer/internal/publisher"
 )
 
 // noisyCodec gives an event as many bytes as its amount, and a state as many as its balance.
@@ -136,4 +137,20 @@ func TestACommandThatIsTooLargeForItsTopicFailsAlone(t *testing.T) {
 	}
 
 	sending.Wait()
+}
+
+func TestTheSizeOfEventsRaisesThatOfCommands(t *testing.T) {
+	const eventBytes = 3 << 20
+	l := newTestEnv(t, 1)
+	l.limitSize(2*eventBytes, accountTopics.Commands)
+	l.startProcessor(func(c *Config) { c.EventBytes = eventBytes })
+	body := fmt.Appendf(nil, `{"amount":1,"pad":%q}`, noise(2<<20))
+
+	_, err := l.publisher().Do(l.context(time.Minute), command("a", "deposit"), "account", record.JSON, body)
+	require.ErrorIs(t, err, event.ErrInvalid)
+
+	raised := l.publisher(func(c *publisher.Config) { c.EventBytes = eventBytes })
+	outcome, err := raised.Do(l.context(time.Minute), command("a", "deposit"), "account", record.JSON, body)
+	require.NoError(t, err)
+	assert.Equal(t, event.Accepted, outcome.Kind)
 }

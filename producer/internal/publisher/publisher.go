@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -37,6 +38,8 @@ type Config struct {
 	Aggregates []string
 	// ReplyTopic, if set, is read instead of the outcomes topics (see record.Reply).
 	ReplyTopic string
+	// EventBytes is the setting processor.event_bytes, which can raise the size of the largest command. Optional.
+	EventBytes int
 	// InFlight is the maximum number of commands from Enqueue that can wait for their outcomes at once. Default 10,000.
 	InFlight int
 	// Sign sets a command's Auth just before it is published, as signature.ServiceKey does. It is not called if Auth is
@@ -87,6 +90,8 @@ type target struct {
 const (
 	// defaultInFlight is the default of Config.InFlight.
 	defaultInFlight = 10_000
+	// defaultRequestBytes is the largest request that the client and the brokers accept by default.
+	defaultRequestBytes = 100 << 20
 	// deliveryTimeout is how long the Kafka client tries to send a command to the broker.
 	deliveryTimeout = 30 * time.Second
 )
@@ -105,7 +110,8 @@ func New(ctx context.Context, cfg Config) (*KafkaTransport, error) {
 
 	var sizeLimits map[string]int // set before the first command is sent
 	client, err := kafkaclient.New(append(slices.Clip(cfg.Kafka),
-		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 { return batchBytes(sizeLimits[topic]) }),
+		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 { return cfg.batchBytes(sizeLimits[topic]) }),
+		kgo.BrokerMaxWriteBytes(max(defaultRequestBytes, cfg.batchBytes(0))),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		kgo.MaxBufferedRecords(max(cfg.InFlight, 1)*2),
@@ -168,16 +174,17 @@ func New(ctx context.Context, cfg Config) (*KafkaTransport, error) {
 
 // batchBytes returns the size of the batches for a topic with a max.message.bytes, which is 0 if it is unknown. Kafka
 // refuses a whole batch, whereas the client refuses only the command that is too large.
-func batchBytes(topicLimit int) int32 {
+func (c Config) batchBytes(topicLimit int) int32 {
 	const (
-		clientDefault = 1_000_012
-		minBytes      = 512 // the client's minimum; a closed topic has a lower limit, until it is opened again
+		keyAndHeaders = 40_000 // With the default settings, a batch then stays within the brokers' default limit.
+		minBytes      = 512    // the client's minimum; a closed topic has a lower limit, until it is opened again
 	)
+	largest := maxsize.Command(c.EventBytes) + keyAndHeaders
 	if topicLimit < minBytes {
-		return clientDefault
+		return int32(largest)
 	}
 
-	return int32(min(topicLimit, clientDefault))
+	return int32(min(topicLimit, largest))
 }
 
 var errClosed = errors.New("the publisher is closed")
