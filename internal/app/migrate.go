@@ -100,12 +100,14 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 		return err
 	}
 
-	// The next release may continue the versions that are about to be built, even if this one is never deployed.
+	err = groups.Build(ctx)
+
+	// The next release may continue the versions that have been built, even if this one is never deployed.
 	if recorder := a.newRecorder(env, groups.Store); recorder != nil {
 		recorder.Update(ctx)
 	}
 
-	if err := groups.Build(ctx); err != nil {
+	if err != nil {
 		return err
 	}
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
@@ -26,7 +27,7 @@ const (
 	renewalInterval = time.Hour
 	// takeoverInterval is the minimum time before a recorder records again because another executable has done so.
 	takeoverInterval = time.Minute
-	maxErrorPause    = 10 * time.Minute
+	maxRetryPause    = 10 * time.Minute
 	// recordTimeout limits a recording, and stopTimeout the last one of a process.
 	recordTimeout = time.Minute
 	stopTimeout   = 3 * time.Second
@@ -47,21 +48,28 @@ type Recorder struct {
 	versions string
 	// isOutdated is true if the sample or the versions have changed since the last recording.
 	isOutdated bool
-	// errorPause grows while the updates fail.
-	errorPause time.Duration
+	// isPartial is true if a read model had not reached all streams of the sample at the last recording.
+	isPartial bool
+	// hasFailed is true if the last update has failed. isStuck is true if a function of the application has never
+	// returned, because each further attempt would leave another goroutine behind.
+	hasFailed, isStuck bool
+	// retryPause is the time from attemptedAt until a failed or partial recording is repeated.
+	attemptedAt time.Time
+	retryPause  time.Duration
 }
 
 // Run keeps the recording up to date until ctx ends.
 func (r *Recorder) Run(ctx context.Context) error {
 	for {
 		r.Update(ctx)
-		if backoff.Sleep(ctx, max(pollInterval, scanPauseFactor*r.scanTime, r.errorPause)) != nil {
+		if backoff.Sleep(ctx, max(pollInterval, scanPauseFactor*r.scanTime)) != nil {
 			break
 		}
 	}
 
 	// The next release may start at once, so the latest events count, too, unless that would delay the stop.
-	if r.scanTime < pollInterval && r.errorPause == 0 {
+	if r.scanTime < pollInterval && !r.hasFailed {
+		r.retryPause = 0
 		_ = r.update(context.WithoutCancel(ctx), stopTimeout) // The earlier recording remains.
 	}
 
@@ -71,14 +79,22 @@ func (r *Recorder) Run(ctx context.Context) error {
 // Update records the digests, unless the last recording is still good. It only logs an error, because the next release
 // can be deployed without them.
 func (r *Recorder) Update(ctx context.Context) {
-	err := r.update(ctx, recordTimeout)
-	if err == nil || ctx.Err() != nil {
-		r.errorPause = 0
+	if r.isStuck || (r.hasFailed && time.Since(r.attemptedAt) < r.retryPause) {
 		return
 	}
 
-	r.errorPause = min(max(2*r.errorPause, pollInterval), maxErrorPause)
-	r.Log.Info("the digests for the check of version numbers cannot be recorded now", "error", err)
+	err := r.update(ctx, recordTimeout)
+	r.hasFailed = err != nil && ctx.Err() == nil
+	if r.hasFailed {
+		_, r.isStuck = errors.AsType[*usercode.HangError](err)
+		r.postponeRetry()
+		r.Log.Info("the digests for the check of version numbers cannot be recorded now", "error", err)
+	}
+}
+
+func (r *Recorder) postponeRetry() {
+	r.attemptedAt = time.Now()
+	r.retryPause = min(max(2*r.retryPause, pollInterval/2), maxRetryPause)
 }
 
 func (r *Recorder) update(ctx context.Context, timeout time.Duration) error {
@@ -121,7 +137,8 @@ func (r *Recorder) update(ctx context.Context, timeout time.Duration) error {
 
 	// After a rolling update, the recording of the release that remains must be the latest one.
 	isOvertaken := latest != r.Executable && time.Since(r.recordedAt) > takeoverInterval
-	if !r.isOutdated && !isOvertaken {
+	isRetryDue := r.isPartial && time.Since(r.attemptedAt) >= r.retryPause
+	if !r.isOutdated && !isOvertaken && !isRetryDue {
 		return nil
 	}
 
@@ -141,7 +158,15 @@ func (r *Recorder) update(ctx context.Context, timeout time.Duration) error {
 		return err
 	}
 
-	r.recordedAt, r.isOutdated = time.Now(), false
+	isAhead := func(prefix readstore.StreamPrefix) bool { return recorded.ahead[prefix.Address] }
+	r.isPartial = slices.ContainsFunc(r.sample.prefixes(), isAhead)
+	if r.isOutdated || !r.isPartial {
+		r.retryPause = 0
+	}
+
+	r.postponeRetry()
+	r.recordedAt = time.Now()
+	r.isOutdated = false
 	return nil
 }
 
@@ -152,6 +177,7 @@ func (p Program) record(ctx context.Context, db pg.DB, prefixes []readstore.Stre
 		Executable: p.Executable,
 		StandIns:   personalFields(p.Types),
 		Results:    map[string]recordedResult{},
+		ahead:      map[event.Address]bool{},
 	}
 	streams, err := loadStreams(ctx, db, p.Types, prefixes, recorded.StandIns)
 	if err != nil || len(streams) == 0 {
@@ -162,19 +188,15 @@ func (p Program) record(ctx context.Context, db pg.DB, prefixes []readstore.Stre
 		last := s.events[len(s.events)-1]
 		recorded.Streams = append(recorded.Streams,
 			recordedStream{Log: s.address.Log(), Key: s.address.Key(), Version: last.Version, Checksum: s.checksum})
-		for _, e := range s.events {
-			recorded.Types = append(recorded.Types, eventType{e.Aggregate, e.Type}.String())
-		}
 	}
 
-	recorded.Types = slices.Compact(slices.Sorted(slices.Values(recorded.Types)))
 	subjects, err := p.subjects(ctx, db)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, s := range subjects {
-		result, err := s.record(ctx, streams)
+		result, err := s.record(ctx, db, streams, recorded.ahead)
 		if ctx.Err() != nil || pg.IsUnreachable(err) {
 			return nil, errors.Join(ctx.Err(), err)
 		}
@@ -188,16 +210,48 @@ func (p Program) record(ctx context.Context, db pg.DB, prefixes []readstore.Stre
 		}
 	}
 
+	for _, s := range streams {
+		for _, e := range s.events {
+			if !recorded.ahead[s.address] {
+				recorded.Types = append(recorded.Types, eventType{e.Aggregate, e.Type}.String())
+			}
+		}
+	}
+
+	recorded.Types = slices.Compact(slices.Sorted(slices.Values(recorded.Types)))
 	return recorded, nil
 }
 
-// record computes the digests of a subject, without the streams at which it fails.
-func (s subject) record(ctx context.Context, streams []*stream) (result recordedResult, err error) {
+// record computes the digests of a subject, without the streams at which it fails. It adds the streams that the subject
+// has not reached to ahead.
+func (s subject) record(
+	ctx context.Context, db pg.DB, streams []*stream, ahead map[event.Address]bool,
+) (result recordedResult, err error) {
 	if s.model != nil {
 		result.Migrations = readmodel.MigrationNames(s.model)
 	}
 
 	streams = slices.DeleteFunc(slices.Clone(streams), func(other *stream) bool { return !s.reads(other.address) })
+	skip := func(address event.Address) {
+		result.Skipped = append(result.Skipped, address.String())
+		streams = slices.DeleteFunc(streams, func(other *stream) bool { return other.address == address })
+	}
+
+	if len(s.versions) > 0 {
+		applied, err := readProgress(ctx, db, s.versions)
+		if err != nil {
+			return result, err
+		}
+
+		for _, candidate := range slices.Clone(streams) {
+			isAhead := !applied.hasPassed(candidate)
+			ahead[candidate.address] = ahead[candidate.address] || isAhead
+			if isAhead || applied.failed[candidate.address] {
+				skip(candidate.address)
+			}
+		}
+	}
+
 	for {
 		out, err := s.compute(ctx, streams)
 		failure, isOfStream := errors.AsType[*streamError](err)
@@ -206,7 +260,6 @@ func (s subject) record(ctx context.Context, streams []*stream) (result recorded
 			return result, err
 		}
 
-		result.Failed = append(result.Failed, failure.address.String())
-		streams = slices.DeleteFunc(streams, func(other *stream) bool { return other.address == failure.address })
+		skip(failure.address)
 	}
 }

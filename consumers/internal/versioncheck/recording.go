@@ -27,12 +27,15 @@ type recording struct {
 	Format     int              `json:"format"`
 	Executable string           `json:"executable"`
 	Streams    []recordedStream `json:"streams"`
-	// Types are the event types in the streams, in the form of eventType.String.
+	// Types are the event types in those streams that all subjects had reached, in the form of eventType.String.
 	Types []string `json:"types"`
 	// StandIns is the argument of loadStreams.
 	StandIns []string `json:"standIns"`
 	// Results has an entry for each key of each subject.
 	Results map[string]recordedResult `json:"results"`
+
+	// ahead contains the streams that a subject had not reached. It is not stored.
+	ahead map[event.Address]bool
 }
 
 // recordedStream is a stream of a recording's sample.
@@ -49,9 +52,9 @@ func (s recordedStream) address() event.Address { return s.Key.In(s.Log) }
 type recordedResult struct {
 	// Problem is the reason why there are no digests, or empty.
 	Problem string `json:"problem,omitempty"`
-	// Failed contains the addresses of the streams that were left out, because the subject has failed at them. A
+	// Skipped contains the addresses of the streams that the subject had not applied, or at which it has failed. A
 	// release that corrects such a failure needs no higher number, because the events are dead letters.
-	Failed []string `json:"failed,omitempty"`
+	Skipped []string `json:"skipped,omitempty"`
 	// Migrations names the migration files of a projection.
 	Migrations []string          `json:"migrations,omitempty"`
 	Digests    map[string]digest `json:"digests"`
@@ -123,7 +126,7 @@ func (r *recording) streamsOf(s subject, result recordedResult, loaded []*stream
 	var streams []*stream
 	for _, recorded := range r.Streams {
 		address := recorded.address()
-		if slices.Contains(result.Failed, address.String()) || !s.reads(address) {
+		if slices.Contains(result.Skipped, address.String()) || !s.reads(address) {
 			continue
 		}
 

@@ -19,6 +19,8 @@ type subject struct {
 	keys []string
 	// aggregates names the aggregate types or boundaries that the part reads. If it is empty, the part reads all.
 	aggregates []string
+	// versions are those of a custom projection or index that the keys identify.
+	versions modelVersions
 	// model is nil unless the part is a custom projection.
 	model readmodel.ReadModel
 	// compute returns the results for streams that it reads. If it fails at one of them, the error is a *streamError.
@@ -87,6 +89,7 @@ func (p Program) subjects(ctx context.Context, db pg.DB) ([]subject, error) {
 			number:     n,
 			keys:       keysOf(model.Name(), model.SchemaVersion()),
 			aggregates: index.Aggregates,
+			versions:   versions.continuedBy(model.Name(), model.SchemaVersion()),
 			compute:    fromIndex(index, model),
 		})
 	}
@@ -98,6 +101,7 @@ func (p Program) subjects(ctx context.Context, db pg.DB) ([]subject, error) {
 			number:     number{owner: owner, option: "SchemaVersion", value: model.SchemaVersion(), rank: customRank},
 			keys:       keysOf(model.Name(), model.SchemaVersion()),
 			aggregates: custom.Aggregates,
+			versions:   versions.continuedBy(model.Name(), model.SchemaVersion()),
 			model:      model,
 			compute:    scratch{db, custom}.compute,
 		})
