@@ -155,16 +155,6 @@ func (w *worker) servingPartition(tp topicPartition) *ownedPartition {
 	return nil
 }
 
-// stop marks a partition as stopped, so that its commands are no longer decided, and records the reason.
-func (w *worker) stop(tp topicPartition, reason error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if o := w.mu.owned[tp]; o != nil {
-		o.state = stopped
-		o.err = reason
-	}
-}
-
 // restoreAgain restores a partition from its store and the log, after an abort or when the store has failed.
 func (w *worker) restoreAgain(sessionCtx context.Context, client *kgo.Client, owned *ownedPartition) {
 	w.mu.Lock()
