@@ -5,7 +5,7 @@
 -- transactions would otherwise each miss the row of the other. Triggers also cover Inherit, and the processes of an earlier release.
 
 -- One row per stream that has a Forgotten event, with the time of the latest one.
-CREATE TABLE erasures (
+CREATE TABLE forgotten (
     aggregate     text COLLATE "C" NOT NULL,
     stream        text COLLATE "C" NOT NULL,
     tenant        text COLLATE "C" NOT NULL,
@@ -17,11 +17,11 @@ CREATE TABLE erasures (
 CREATE INDEX IF NOT EXISTS eventless_command ON eventless (aggregate, stream, tenant, command_id);
 
 -- +goose StatementBegin
-CREATE FUNCTION erase_texts(erased erasures) RETURNS void LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+CREATE FUNCTION erase_texts(erased forgotten) RETURNS void LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 BEGIN
     PERFORM pg_advisory_xact_lock(hashtextextended(current_schema() || ' erasures', 0));
-    INSERT INTO erasures SELECT erased.*
-    ON CONFLICT (aggregate, stream, tenant) DO UPDATE SET recorded_time = greatest(erasures.recorded_time, excluded.recorded_time);
+    INSERT INTO forgotten SELECT erased.*
+    ON CONFLICT (aggregate, stream, tenant) DO UPDATE SET recorded_time = greatest(forgotten.recorded_time, excluded.recorded_time);
 
     UPDATE eventless SET message = NULL, fields = NULL
     WHERE aggregate = erased.aggregate AND stream = erased.stream AND tenant = erased.tenant
@@ -42,8 +42,8 @@ END $$;
 CREATE FUNCTION omit_erased_texts() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 BEGIN
     PERFORM pg_advisory_xact_lock_shared(hashtextextended(current_schema() || ' erasures', 0));
-    IF EXISTS (SELECT FROM erasures WHERE aggregate = NEW.aggregate AND stream = NEW.stream AND tenant = NEW.tenant
-                                      AND (NEW.recorded_time <= recorded_time OR NEW.replayed)) THEN
+    IF EXISTS (SELECT FROM forgotten WHERE aggregate = NEW.aggregate AND stream = NEW.stream AND tenant = NEW.tenant
+                                       AND (NEW.recorded_time <= recorded_time OR NEW.replayed)) THEN
         NEW.message = NULL;
         NEW.fields = NULL;
     END IF;
