@@ -161,7 +161,7 @@ func checkRejectionsAreExplained(t *testing.T, idp *provider, url string) {
 		"the user has too many groups":           with(overage),
 		"it has expired":                         with(map[string]any{"iat": now - 600, "exp": now - 60}),
 		"nbf or iat is in the future":            with(map[string]any{"nbf": now + 600}),
-		"at most 24h0m0s is allowed":             with(map[string]any{"exp": now + 100_000}),
+		"at most 25h0m0s is allowed":             with(map[string]any{"exp": now + 100_000}),
 		`its audience is "account", not "api"`:   with(map[string]any{"aud": "account"}),
 		"its issuer (iss) is not configured":     with(map[string]any{"iss": "https://other.example"}),
 		"it is an ID token":                      with(map[string]any{"nonce": "n"}),

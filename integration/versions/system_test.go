@@ -170,7 +170,8 @@ func (r *running) awaitReadModels(events int) {
 	r.await(fmt.Sprintf(`SELECT count(*) = %d AND max(event_offset) < ALL (
 		SELECT coalesce(next_offset, 0) FROM cqrsflow_meta.consumers c
 		LEFT JOIN cqrsflow_meta.checkpoints p ON p.consumer = c.consumer AND source = 'events'
-		WHERE c.consumer IN ('bookings', 'revenue')) FROM cqrsflow_views.all_history_events_with_deleted`, events))
+		WHERE c.consumer IN ('bookings', 'revenue', 'of_events', 'of_states'))
+		FROM cqrsflow_views.all_history_events_with_deleted`, events))
 }
 
 // await waits until a query returns true.

@@ -24,6 +24,9 @@ import (
 // faultyServer is a way in which Elasticsearch fails, with the problem that the caller of a query must get.
 type faultyServer struct{ name, url, code, detail string }
 
+// timedOut is the detail for a server that never responds.
+const timedOut = "did not respond in time"
+
 // respondWith returns the URL of a server that sends the same error for every request.
 func respondWith(t *testing.T, status int, body string) string {
 	t.Helper()
@@ -65,7 +68,12 @@ func outages(t *testing.T) []faultyServer {
 // through returns the side's index with a client of the faulty server.
 func (f faultyServer) through(t *testing.T, s *side) indexing.Index {
 	t.Helper()
-	client, err := elastic.Connect(elastic.Config{URLs: []string{f.url}, Timeout: time.Second})
+	timeout := time.Minute // On a busy machine, a TLS handshake alone can take more than a second.
+	if f.detail == timedOut {
+		timeout = time.Second
+	}
+
+	client, err := elastic.Connect(elastic.Config{URLs: []string{f.url}, Timeout: timeout})
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	index := s.Index
@@ -95,7 +103,7 @@ func TestOutageIsNotReportedAsFilling(t *testing.T) {
 	_, err := queried(t, s, s.Index).Bind(t.Context(), "")
 	faultyServer{name: "no fault", code: "unavailable", detail: "being filled"}.assertReported(t, err)
 
-	hanging := faultyServer{"no response", hangingServer(t), "unavailable", "did not respond in time"}
+	hanging := faultyServer{"no response", hangingServer(t), "unavailable", timedOut}
 	for _, fault := range append(outages(t), hanging) {
 		index := fault.through(t, s)
 		_, err := queried(t, s, index).Bind(t.Context(), "")
@@ -126,7 +134,7 @@ func TestFailedSearchNamesItsCause(t *testing.T) {
 	missing := faultyServer{
 		"missing index", respondWith(t, 404, `{"type":"index_not_found_exception"}`), "unavailable", "is missing",
 	}
-	hanging := faultyServer{"no response", hangingServer(t), "query_timeout", "did not respond in time"}
+	hanging := faultyServer{"no response", hangingServer(t), "query_timeout", timedOut}
 	for _, fault := range append(outages(t), missing, hanging) {
 		fault.assertReported(t, search(fault))
 
