@@ -93,7 +93,8 @@ type decoder struct {
 func newDecoder(s Span) *decoder {
 	d := &decoder{record: kgo.Record{Topic: s.Topic, Partition: s.Partition}, aborting: map[int64]bool{}}
 	d.decompress = kgo.DefaultDecompressor(d)
-	if d.readsCommands = commandbatch.IsCommandsTopic(s.Topic); d.readsCommands {
+	d.readsCommands = commandbatch.IsCommandsTopic(s.Topic)
+	if d.readsCommands {
 		d.decompress = commandbatch.NewDecompressor(commandbatch.AnyCommand)
 	}
 

@@ -25,7 +25,8 @@ func (h *commandHandler) verifyService(
 	service, err := h.auth.services.Verify(topic, cmd, contentType, rec.Value, received)
 	if errors.Is(err, signature.ErrSignature) {
 		asSent := *cmd
-		if asSent.ID = record.InvalidCommandID(rec); asSent.ID != "" { // such a command is malformed in any case
+		asSent.ID = record.InvalidCommandID(rec)
+		if asSent.ID != "" { // such a command is malformed in any case
 			service, err = h.auth.services.Verify(topic, &asSent, contentType, rec.Value, received)
 		}
 	}
