@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
@@ -94,7 +95,8 @@ func (a *App) Await(
 	return system.redact(ctx, first), system.redact(ctx, last), err
 }
 
-// addressCommand sets the address of a command for the caller in ctx, and waits until the App has started.
+// addressCommand sets the address of a command for the caller in ctx, and waits until the App has started. It
+// refuses the command if its outcome would arrive too late.
 func (a *App) addressCommand(ctx context.Context, command *wire.Command, aggregate string) (*System, error) {
 	if preparer.IsRunning(ctx) {
 		return nil, preparer.ErrSend
@@ -123,7 +125,11 @@ func (a *App) addressCommand(ctx context.Context, command *wire.Command, aggrega
 		return nil, fmt.Errorf("%w: cqrsflow is not running: %w", event.ErrUnavailable, err)
 	}
 
-	return system, nil
+	if causation.FromContext(ctx) != nil { // A subscriber would only have to send the command again.
+		return system, nil
+	}
+
+	return system, system.Senders.For(principal.FromContext(ctx)).CheckBacklog(ctx, command)
 }
 
 // Partitions implements transport.Transport.

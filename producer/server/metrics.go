@@ -106,6 +106,7 @@ func (m *processorMetrics) hooks(aggregateNames []string) processor.Hooks {
 type publisherMetrics struct {
 	commandSeconds   *prometheus.HistogramVec
 	timedOutCommands *prometheus.CounterVec
+	shedCommands     *prometheus.CounterVec
 }
 
 func newPublisherMetrics() *publisherMetrics {
@@ -114,13 +115,15 @@ func newPublisherMetrics() *publisherMetrics {
 			"Time from publishing a command until its outcome is received.", metrics.DurationBuckets, "aggregate"),
 		timedOutCommands: metrics.NewCounter("cqrsflow_commands_timed_out_total",
 			"Commands that had no outcome when their caller stopped waiting, after at least 5 s.", "aggregate"),
+		shedCommands: metrics.NewCounter("cqrsflow_commands_shed_total",
+			"Commands that were not published, because the processor was overloaded.", "aggregate"),
 	}
 }
 
 // collectors returns the metrics for a registry.
 func (m *publisherMetrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		m.commandSeconds, m.timedOutCommands,
+		m.commandSeconds, m.timedOutCommands, m.shedCommands,
 	}
 }
 

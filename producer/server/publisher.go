@@ -51,9 +51,10 @@ func LazyPublisher(env *process.Env, logs []string, observer Observer) (Publishe
 				observer.ObserveLatency(aggregate, took)
 			}
 		},
-		OnOutcome: observer.ObserveOutcome,
-		Tracer:    env.Tracer,
-		Logger:    env.Log,
+		OnOverload: func(aggregate string) { measured.shedCommands.WithLabelValues(aggregate).Inc() },
+		OnOutcome:  observer.ObserveOutcome,
+		Tracer:     env.Tracer,
+		Logger:     env.Log,
 	}
 	if env.Policies != nil {
 		lazy.cfg.PoliciesChecksum = env.Policies.Checksum

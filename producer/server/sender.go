@@ -44,6 +44,21 @@ type Sender struct {
 	sender principal.Principal
 }
 
+// CheckBacklog is like Publisher.CheckBacklog, for a sender who waits until the deadline of ctx.
+func (s Sender) CheckBacklog(ctx context.Context, command *wire.Command) error {
+	deadline, hasDeadline := ctx.Deadline()
+	if !hasDeadline {
+		return nil
+	}
+
+	publisher, err := s.publisher(ctx)
+	if err != nil {
+		return err
+	}
+
+	return publisher.CheckBacklog(command, time.Until(deadline))
+}
+
 // rejectionWait limits the wait of Publish, whose callers expect none.
 const rejectionWait = 10 * time.Second
 

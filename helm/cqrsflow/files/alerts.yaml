@@ -35,6 +35,13 @@ CqrsflowCommandsWaiting:
   severity: critical
   summary: '{{ "a command to {{ $labels.aggregate }} has been waiting for {{ $value | humanizeDuration }}" }}'
   runbook: commands-timed-out
+# Refusals keep the backlog short, so an overload raises neither of the two alerts above.
+CqrsflowOverloaded:
+  expr: sum by (namespace, aggregate) (rate(cqrsflow_commands_shed_total[2m])) > 0
+  for: 5m
+  severity: critical
+  summary: '{{ "commands to {{ $labels.aggregate }} are refused, because too many are waiting" }}'
+  runbook: commands-timed-out
 # A consumer that an operator has paused raises no other alert. One that a loss has paused also counts as failing.
 CqrsflowConsumerPaused:
   expr: max by (namespace, consumer, kind) (cqrsflow_consumer_paused) > 0

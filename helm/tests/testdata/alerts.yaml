@@ -118,6 +118,13 @@ tests:
       - {series: 'cqrsflow_command_backlog_age_seconds{namespace="n",pod="c-0",aggregate="customer"}', values: '0 30 60 90 0 30 60 90 0 30 60 90 0'}
     promql_expr_test:
       - {expr: 'count by (alertname, aggregate) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 5m30s, exp_samples: [{labels: '{alertname="CqrsflowCommandsWaiting",aggregate="order"}', value: 1}]}
+  - name: one log stays overloaded, and another has a short peak
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_commands_shed_total{namespace="n",pod="a-0",aggregate="order"}', values: '0+100x14'}
+      - {series: 'cqrsflow_commands_shed_total{namespace="n",pod="a-0",aggregate="customer"}', values: '0 100 200x12'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, aggregate) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 6m30s, exp_samples: [{labels: '{alertname="CqrsflowOverloaded",aggregate="order"}', value: 1}]}
   - name: a long warm-up is only a warning
     interval: 30s
     input_series:

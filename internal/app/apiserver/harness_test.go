@@ -63,6 +63,8 @@ type processor struct {
 	types map[string]*aggregates.Type
 	// override, if set, provides the outcome instead.
 	override func(c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
+	// backlog, if set, returns how long the outcome of a command would take.
+	backlog func(*wire.Command) time.Duration
 	// sent is the only command in the log, at an offset.
 	sent *struct {
 		transport.Sent
@@ -89,6 +91,22 @@ func newProcessor(all []*aggregates.Type) *processor {
 	p.mu.streams = map[string]aggregates.Snapshot{}
 	p.mu.known = map[string]wire.Outcome{}
 	return p
+}
+
+func (p *processor) Admit(_ context.Context, c *wire.Command, wait time.Duration, _ int64) error {
+	return p.CheckBacklog(c, wait)
+}
+
+func (p *processor) CheckBacklog(c *wire.Command, wait time.Duration) error {
+	if p.backlog == nil {
+		return nil
+	}
+
+	if expected := p.backlog(c); expected > wait {
+		return &transport.OverloadError{Expected: expected, Wait: wait}
+	}
+
+	return nil
 }
 
 func (p *processor) Publish(

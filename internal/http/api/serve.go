@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // ServeHTTP starts or continues a request's trace, calls the operation's handler, turns errors and panics into
@@ -106,7 +107,8 @@ func (s *Server) serve(call *Call) error {
 func (s *Server) Report(call *Call, err error) Problem {
 	problem := *ProblemOf(err)
 	hasServerFailed := problem.Status >= http.StatusInternalServerError || problem.Code == CodeQueryTooLarge
-	if hasServerFailed && call.Request.Context().Err() == nil {
+	_, isShed := errors.AsType[*transport.OverloadError](err) // A metric counts these, which can be thousands a second.
+	if hasServerFailed && !isShed && call.Request.Context().Err() == nil {
 		level := slog.LevelWarn
 		if problem.Code == CodeInternal || problem.Code == CodeMisconfigured {
 			level = slog.LevelError

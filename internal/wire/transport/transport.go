@@ -42,6 +42,23 @@ func (PendingError) Error() string { return ErrPending.Error() }
 // Unwrap returns [ErrPending].
 func (PendingError) Unwrap() error { return ErrPending }
 
+// OverloadError means that a command was not published, because its outcome would have arrived too late. It wraps
+// [event.ErrUnavailable].
+type OverloadError struct {
+	// Expected is how long the outcome would have taken, and Wait is how long the sender waits.
+	Expected, Wait time.Duration
+}
+
+// Error names both durations.
+func (e *OverloadError) Error() string {
+	const precision = 100 * time.Millisecond
+	return fmt.Sprintf("%v: the command processor is overloaded: the outcome could take %v, but the sender waits %v",
+		event.ErrUnavailable, e.Expected.Round(precision), e.Wait.Round(precision))
+}
+
+// Unwrap returns [event.ErrUnavailable].
+func (*OverloadError) Unwrap() error { return event.ErrUnavailable }
+
 // Receipt confirms that a command was stored, and locates it in its commands topic.
 type Receipt struct {
 	CommandID string

@@ -8,6 +8,7 @@ package httpapi
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -100,6 +101,10 @@ type Reads interface {
 
 // Commands publishes commands and returns their outcomes; *publisher.KafkaTransport implements it.
 type Commands interface {
+	// CheckBacklog returns a *transport.OverloadError if the outcome of a command would not arrive within the wait.
+	CheckBacklog(c *wire.Command, wait time.Duration) error
+	// Admit is like CheckBacklog, but also waits until the process has time for a body of that size.
+	Admit(ctx context.Context, c *wire.Command, wait time.Duration, bodyBytes int64) error
 	// Publish returns once the command is durable.
 	Publish(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (transport.Receipt, error)
 	// Do publishes a command and waits for its outcome until the context's deadline. event.ErrUnavailable means that

@@ -272,6 +272,19 @@ func (h *Handler) readCommand(call *api.Call, prefer api.Preferences) (submissio
 		return submission{}, err
 	}
 
+	sub := submission{aggregate: typ, path: call.Request.URL.EscapedPath(), hasKey: hasKey}
+	sub.command, err = h.newCommand(call, typ, commandType, call.Stream, key, expected, prefer)
+	if err != nil {
+		return sub, err
+	}
+
+	if !prefer.Async { // The body is still unread, so a refusal takes little time from the other commands.
+		err := h.cfg.Commands.Admit(call.Request.Context(), &sub.command, prefer.Timeout(), call.Request.ContentLength)
+		if err != nil {
+			return sub, commandProblem(sub.command.ID, err)
+		}
+	}
+
 	data, err := h.readBody(call, h.cfg.MaxBody, "application/json")
 	if err != nil {
 		return submission{}, err
@@ -282,12 +295,6 @@ func (h *Handler) readCommand(call *api.Call, prefer api.Preferences) (submissio
 		return submission{}, err
 	}
 	defer release()
-
-	sub := submission{aggregate: typ, path: call.Request.URL.EscapedPath(), hasKey: hasKey}
-	sub.command, err = h.newCommand(call, typ, commandType, call.Stream, key, expected, prefer)
-	if err != nil {
-		return sub, err
-	}
 
 	if err := sub.setMetadata(call.Request.Context(), api.MetadataHeader, metadata); err != nil {
 		return sub, err
@@ -495,8 +502,13 @@ func unknownCommand(typ *aggregates.Type, name string) *api.Problem {
 // command was not published, or whether its outcome did not arrive in time. Other errors get no problem here.
 func commandProblem(id string, err error) error {
 	var problem *api.Problem
+	overload, isOverloaded := errors.AsType[*transport.OverloadError](err)
 	err = wire.OneCategory(err)
 	switch {
+	case isOverloaded:
+		problem = api.NewProblem(api.CodeUnavailable,
+			"The server is overloaded, so the command was not published. Send it again later, or with "+
+				"Prefer: respond-async.").WithHeader("Retry-After", retryAfter(overload))
 	case errors.Is(err, event.ErrOutcomeUnknown):
 		problem = api.NewProblem(api.CodeUnknownOutcome,
 			"The command was sent, but there is no outcome yet. Send it again with its commandId as the "+
@@ -510,6 +522,11 @@ func commandProblem(id string, err error) error {
 
 	problem.CommandID = id
 	return &api.CausedProblem{Problem: problem, Cause: err}
+}
+
+// retryAfter returns the seconds after which the backlog would be short enough, unless it grows again.
+func retryAfter(overload *transport.OverloadError) string {
+	return strconv.Itoa(int(min(overload.Expected-overload.Wait, reads.MaxWait).Seconds()) + 1)
 }
 
 // expectedVersion reads the headers If-Match and If-None-Match of a command. It returns nil if both are absent.

@@ -1,6 +1,9 @@
 package processor
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // The batch size adapts to the number of bytes that the commands write, so that a transaction can be written in time.
 func TestBatchesFitWhatTheyWrite(t *testing.T) {
@@ -23,6 +26,29 @@ func TestBatchesFitWhatTheyWrite(t *testing.T) {
 		w.output.commands = tc.commands
 		w.output.bytes = tc.written
 		w.resizeBatch(tc.committed)
+		if w.batchLimit != tc.want {
+			t.Errorf("%+v: got the batch limit %d", tc, w.batchLimit)
+		}
+	}
+}
+
+// Slow commands are committed in smaller batches, so that their outcomes do not wait for thousands of others.
+func TestBatchesFitTheirTime(t *testing.T) {
+	for _, tc := range []struct {
+		commands int
+		took     time.Duration
+		want     int
+	}{
+		{5000, 200 * time.Millisecond, 5000},
+		{1, 50 * time.Microsecond, 5000},
+		{1, 50 * time.Millisecond, 200},
+		{40, 200 * time.Millisecond, 80},
+		{5000, 8 * time.Second, 250},
+		{1, 2 * time.Second, 1},
+	} {
+		w := &worker{p: &Processor{cfg: Config{BatchRecords: 5000, BatchBytes: 1}}, batchLimit: 5000}
+		w.output = batchOutput{commands: tc.commands, took: tc.took}
+		w.resizeBatch(true)
 		if w.batchLimit != tc.want {
 			t.Errorf("%+v: got the batch limit %d", tc, w.batchLimit)
 		}

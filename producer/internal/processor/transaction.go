@@ -20,6 +20,11 @@ const (
 	endGrace = 6 * time.Second
 	// maxOutputFactor limits what a transaction may write, as a multiple of BatchBytes and of batchKeys.
 	maxOutputFactor = 4
+	// batchTime is how long the commands of a transaction should take. Nobody gets an outcome before the commit, and
+	// publishers need a steady flow of outcomes to notice an overload.
+	batchTime = 400 * time.Millisecond
+	// cautiousBatch is the number of commands that a transaction may have while their speed is uncertain.
+	cautiousBatch = 200
 )
 
 // errOutputTooLarge aborts a transaction that would take too long to write.
@@ -41,6 +46,12 @@ type transaction struct {
 	outcomes       []outcomeSummary
 	causedRefusals []causedRefusal
 	denials        []Denial
+}
+
+// batchOutput is how many commands a transaction had, how long they took, and the bytes and keys that they wrote.
+type batchOutput struct {
+	commands, bytes, keys int
+	took                  time.Duration
 }
 
 // outcomeSummary contains the arguments for Hooks.Outcome.
@@ -70,7 +81,9 @@ func (w *worker) transaction(
 	}
 	defer w.enc.Reset()
 
+	decidingSince := time.Now()
 	failure := t.decideAll(fetches)
+	w.output.took = time.Since(decidingSince)
 	if failure == nil {
 		failure = t.storeKeys(ctx)
 	}
@@ -100,9 +113,7 @@ func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, er
 	}
 
 	t := &transaction{w: w, kafka: kafka, consumer: sess.Consumer(), now: w.p.cfg.Clock.Now()}
-	w.output.commands = 0
-	w.output.bytes = 0
-	w.output.keys = 0
+	w.output = batchOutput{}
 	w.handler.emit = func(r *kgo.Record) {
 		w.output.bytes += len(r.Value)
 		kafka.Produce(t.input, r)
@@ -355,7 +366,7 @@ func (t *transaction) writeSnapshots(ctx context.Context, owned *ownedPartition)
 
 // resizeBatch halves the batch size after a transaction that was not committed, and doubles it after a commit. Outcomes
 // can include large states. So if the commands wrote more than BatchBytes, the next batch is limited to the number of
-// commands that would have fit. The same applies to the keys of personal data.
+// commands that would have fit. The same applies to the keys of personal data, and to batchTime.
 func (w *worker) resizeBatch(committed bool) {
 	maxCommands := w.p.cfg.BatchRecords
 	output := w.output
@@ -365,6 +376,15 @@ func (w *worker) resizeBatch(committed bool) {
 
 	if output.keys > batchKeys {
 		maxCommands = min(maxCommands, output.commands*batchKeys/output.keys)
+	}
+
+	if output.took > 0 && output.commands > 0 {
+		inTime := int(time.Duration(output.commands) * batchTime / output.took)
+		if output.took < batchTime/4 { // The fixed costs of a short batch can make its commands look slow.
+			inTime = max(inTime, cautiousBatch)
+		}
+
+		maxCommands = min(maxCommands, inTime)
 	}
 
 	if committed {

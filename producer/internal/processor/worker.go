@@ -34,8 +34,8 @@ type worker struct {
 	// batchLimit is the maximum number of commands in the next transaction. It is reduced after a failed transaction,
 	// which may have been too large for the timeout or the broker, and grows again with each committed one.
 	batchLimit int
-	// output is how many commands the last transaction had, and the bytes and keys they wrote (see resizeBatch).
-	output struct{ commands, bytes, keys int }
+	// output describes the last transaction (see resizeBatch).
+	output batchOutput
 	// sizeLimits contains the limits of the logs whose records Kafka has refused, by name (see size.go).
 	sizeLimits map[string]sizeLimit
 	// readBack is the check of the last committed transaction, or nil.

@@ -67,6 +67,7 @@ func (p *KafkaTransport) run() {
 				continue
 			}
 
+			p.backlog.decided(queueKey{outcome.Address().Log(), outcome.Partition}, outcome.CommandOffset)
 			p.waiters.deliver(outcome)
 			if p.cfg.OnOutcome != nil {
 				p.cfg.OnOutcome(outcome)

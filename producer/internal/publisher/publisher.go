@@ -50,6 +50,8 @@ type Config struct {
 	// OnWaitEnd, if set, is called when Do or Enqueue stops waiting for an outcome. It receives the duration of the
 	// wait, and an error if no outcome arrived. It is called concurrently and must return quickly.
 	OnWaitEnd func(aggregate string, took time.Duration, err error)
+	// OnOverload, if set, is called when a command is refused for overload. It is called concurrently and must return quickly.
+	OnOverload func(aggregate string)
 	// OnOutcome, if set, is called for every outcome that the publisher reads, in order, including the outcomes of
 	// other senders. It must return quickly.
 	OnOutcome func(wire.Outcome)
@@ -72,6 +74,9 @@ type KafkaTransport struct {
 	// slots is a semaphore that enforces InFlight.
 	slots   chan struct{}
 	waiters waiters
+	backlog backlog
+	// smallTurns and largeTurns are the semaphores of Admit.
+	smallTurns, largeTurns chan struct{}
 	// ready is closed once the publisher reads outcomes.
 	ready chan struct{}
 	// lifetime is canceled, with the reason as its cause, when the publisher starts to close. stop cancels it. The last
@@ -122,13 +127,16 @@ func New(ctx context.Context, cfg Config) (*KafkaTransport, error) {
 	}
 
 	p := &KafkaTransport{
-		cfg:     cfg,
-		client:  client,
-		targets: map[string]*target{},
-		slots:   make(chan struct{}, cfg.InFlight),
-		ready:   make(chan struct{}),
-		closed:  make(chan struct{}),
+		cfg:        cfg,
+		client:     client,
+		targets:    map[string]*target{},
+		slots:      make(chan struct{}, cfg.InFlight),
+		smallTurns: make(chan struct{}, smallTurns),
+		largeTurns: make(chan struct{}, largeTurns),
+		ready:      make(chan struct{}),
+		closed:     make(chan struct{}),
 	}
+	p.backlog.queues = map[queueKey]*queue{}
 	p.waiters.onEnd = cfg.OnWaitEnd
 	p.waiters.mu.byID = map[waitKey][]*waiter{}
 	p.waiters.mu.followers = map[string][]*follower{}
@@ -241,7 +249,7 @@ func (p *KafkaTransport) Publish(
 	}
 
 	done := make(chan error, 1)
-	p.produce(ctx, rec, func(err error) { done <- err })
+	p.produce(ctx, &cmd, rec, func(err error) { done <- err })
 	err = <-done
 	endSpan(span, rec, err)
 	if err != nil {
@@ -461,7 +469,7 @@ func (p *KafkaTransport) send(
 	pending := p.waiters.add(waitKey{cmd.Address(), cmd.ID}, rec.Partition, onDone)
 	// The broker may receive the command even after the caller has stopped waiting, so the caller's context must not
 	// cancel the request.
-	p.produce(context.WithoutCancel(ctx), rec, func(err error) {
+	p.produce(context.WithoutCancel(ctx), cmd, rec, func(err error) {
 		endSpan(span, rec, err)
 		if err != nil {
 			p.waiters.finish(pending, wire.Outcome{}, produceError(aggregate, rec, err))
@@ -474,12 +482,19 @@ func (p *KafkaTransport) send(
 }
 
 // produce writes a record with the next batch, and then calls onResult, which must not block.
-func (p *KafkaTransport) produce(ctx context.Context, rec *kgo.Record, onResult func(error)) {
+func (p *KafkaTransport) produce(ctx context.Context, cmd *wire.Command, rec *kgo.Record, onResult func(error)) {
+	partition := p.queueOf(cmd)
+	p.backlog.addUnstored(partition, 1)
 	interval := batchInterval(time.Duration(p.writeTime.Load()), p.waiters.count())
 	p.batcher.send(interval, func() {
 		sent := time.Now()
 		p.client.TryProduce(ctx, rec, func(_ *kgo.Record, err error) {
 			p.writeTime.Store(int64(time.Since(sent)))
+			if err == nil {
+				p.backlog.stored(partition, rec.Offset)
+			}
+
+			p.backlog.addUnstored(partition, -1)
 			onResult(err)
 		})
 	})

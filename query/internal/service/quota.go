@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -66,13 +67,23 @@ func (q *callerQuota) addReads(key string, delta int) *callerSlots {
 
 // acquireQuota waits until the caller and the tenant are within their quotas. Anonymous callers share one quota. They
 // have no limit if the application has no login, because all callers are anonymous then.
-func (s *Service) acquireQuota(ctx context.Context) (release func(), err error) {
+//
+// A query can wait behind those of its caller, of its tenant, and of its read model. It joins each queue only when it
+// has passed the previous one, so that a caller's own flood gets nobody else refused.
+func (s *Service) acquireQuota(ctx context.Context, model string) (release func(), err error) {
 	callerKey := quotaKey(ctx)
 	if principal.FromContext(ctx).Kind == principal.Anonymous && !s.cfg.HasLogin {
 		callerKey = ""
 	}
 
-	return acquireShares(ctx, s.callerReads, callerKey, s.tenantReads)
+	tenant := principal.Tenant(ctx)
+	return acquireAll(
+		func() (func(), error) { return s.callerQueues.enter(callerKey) },
+		func() (func(), error) { return s.callerReads.acquire(ctx, callerKey) },
+		func() (func(), error) { return s.tenantQueues.enter(tenant) },
+		func() (func(), error) { return acquireTenantShare(ctx, s.tenantReads) },
+		func() (func(), error) { return s.modelQueues.enter(model) },
+	)
 }
 
 // quotaKey identifies the caller in a callerQuota. Anonymous callers have one key for all tenants, because they could
@@ -86,23 +97,34 @@ func quotaKey(ctx context.Context) string {
 	return principal.Tenant(ctx) + "/" + caller.String()
 }
 
-// acquireShares waits for one slot within the quota of a caller, and then for one within the share that the tenant in
-// ctx has of a pool. The empty tenant has no limit.
-func acquireShares(ctx context.Context, callers *callerQuota, key string, pool *share.Pool) (func(), error) {
+// acquireTenantShare waits for one slot within the share that the tenant in ctx has of a pool. The empty tenant has no
+// limit.
+func acquireTenantShare(ctx context.Context, pool *share.Pool) (release func(), err error) {
 	tenant := principal.Tenant(ctx)
-	releaseCaller, err := callers.acquire(ctx, key)
-	if err != nil || tenant == "" {
-		return releaseCaller, err
+	if tenant == "" {
+		return func() {}, nil
 	}
 
-	releaseTenant, err := pool.Acquire(ctx, share.Holder{Tenant: tenant}, 1)
-	if err != nil {
-		releaseCaller()
-		return nil, err
+	return pool.Acquire(ctx, share.Holder{Tenant: tenant}, 1)
+}
+
+// acquireAll takes the steps in order. If one fails, it releases the earlier ones.
+func acquireAll(steps ...func() (release func(), err error)) (releaseAll func(), err error) {
+	releases := make([]func(), 0, len(steps))
+	releaseAll = func() {
+		for _, release := range slices.Backward(releases) {
+			release()
+		}
+	}
+	for _, step := range steps {
+		release, err := step()
+		if err != nil {
+			releaseAll()
+			return nil, err
+		}
+
+		releases = append(releases, release)
 	}
 
-	return func() {
-		releaseTenant()
-		releaseCaller()
-	}, nil
+	return releaseAll, nil
 }

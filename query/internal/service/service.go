@@ -6,7 +6,8 @@
 //  1. Validate the arguments.
 //  2. Check the permissions of the principal in the context (permissions.go).
 //  3. Wait until the read model has reached the requested positions (wait.go).
-//  4. Wait until the caller and the tenant are within their shares of the connections (quota.go).
+//  4. Wait until the caller and the tenant are within their shares of the connections (quota.go), or refuse the
+//     query if it would wait too long (overload.go).
 //  5. Read from package readstore.
 //
 // No method takes a tenant. The tenant is in the context, and package readstore takes it from there
@@ -85,6 +86,8 @@ type Service struct {
 	// callerReads and tenantReads keep one caller or tenant from taking all connections to PostgreSQL.
 	callerReads *callerQuota
 	tenantReads *share.Pool
+	// callerQueues, tenantQueues and modelQueues refuse the queries that would wait too long.
+	callerQueues, tenantQueues, modelQueues *queues
 	// turns limits how many live queries run at the same time.
 	turns *Turns
 	// waits counts the queries that are waiting for positions.
@@ -101,6 +104,9 @@ func New(cfg Config) *Service {
 		tenantActions: findTenantActions(cfg),
 		callerReads:   newCallerQuota(cfg.Connections / callerShareDivisor),
 		tenantReads:   share.NewPool(int64(cfg.Connections)),
+		callerQueues:  newQueues(cfg.Connections/callerShareDivisor, ownQueries),
+		tenantQueues:  newQueues(cfg.Connections/2, ownQueries),
+		modelQueues:   newQueues(cfg.Connections, allQueries),
 		turns:         NewTurns(cfg.LiveRuns),
 	}
 }

@@ -49,7 +49,10 @@ func (t *Turns) Take(ctx context.Context) (end func(), err error) {
 		callers = t.members
 	}
 
-	release, err := acquireShares(ctx, callers, quotaKey(ctx), t.tenants)
+	release, err := acquireAll(
+		func() (func(), error) { return callers.acquire(ctx, quotaKey(ctx)) },
+		func() (func(), error) { return acquireTenantShare(ctx, t.tenants) },
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -165,14 +165,15 @@ func (s *Service) admit(
 		return ctx, cancel, nil
 	}
 
-	release, err := s.acquireQuota(ctx)
+	release, err := s.acquireQuota(ctx, model.Name)
 	if err != nil {
 		cancel()
-		return nil, nil, &readoptions.Failure{
-			Category: event.ErrUnavailable,
-			Detail:   "You or your tenant have too many queries in progress.",
-			Cause:    fmt.Errorf("too many concurrent queries of the caller or tenant: %w", err),
+		if errors.Is(err, event.ErrUnavailable) {
+			return nil, nil, err
 		}
+
+		return nil, nil, tooManyQueries(ownQueries,
+			fmt.Errorf("too many concurrent queries of the caller or tenant: %w", err))
 	}
 
 	// AfterFunc starts a goroutine, for which the next query would have to wait. So it is left to timeouts.
