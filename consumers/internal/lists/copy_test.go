@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	samplev1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
@@ -57,19 +58,85 @@ func TestCopiedRowsEqualUpsertedRows(t *testing.T) {
 		events = append(events, copied.Event(id, 1, searchtest.Trial(1, "cleo")), copied.Event(id, 2, state))
 	}
 
+	var changes []event.Recorded
+	for i, first := range plainStreams(upserted) {
+		changes = append(changes, copied.Event(string(first.Stream), 2, &samplev1.Sample{Flag: i%2 == 0, Note: "new"}))
+	}
+
 	copied.Apply(events...)
+	copied.Apply(changes...)
+	events = append(events, changes...)
 	for few := range slices.Chunk(events, 50) {
 		upserted.Apply(few...)
 	}
 
-	rowsOf := func(side *searchtest.Side) []string {
-		rows, _ := side.Store.Pool().Query(t.Context(), `SELECT s::text FROM cqrsflow_lab_tests_v1.states s ORDER BY id`)
-		texts, err := pgx.CollectRows(rows, pgx.RowTo[string])
-		require.NoError(t, err)
-		require.Len(t, texts, 155)
-		return texts
+	require.Len(t, tableOf(t, copied), 155)
+	assert.Equal(t, tableOf(t, upserted), tableOf(t, copied))
+}
+
+// tableOf returns the rows of a list's table as texts.
+func tableOf(t *testing.T, side *searchtest.Side) []string {
+	t.Helper()
+	return column[string](t, side, `SELECT s::text FROM cqrsflow_lab_tests_v1.states s ORDER BY id`)
+}
+
+func column[T any](t *testing.T, side *searchtest.Side, query string) []T {
+	t.Helper()
+	rows, _ := side.Store.Pool().Query(t.Context(), query)
+	values, err := pgx.CollectRows(rows, pgx.RowTo[T])
+	require.NoError(t, err)
+	return values
+}
+
+func TestARepeatedLargeBatchChangesNothing(t *testing.T) {
+	t.Parallel()
+	side := open(t)
+	first := plainStreams(side)
+	var second []event.Recorded
+	for _, e := range first {
+		second = append(second, side.Event(string(e.Stream), 2, searchtest.Trial(2, "cleo")))
 	}
-	assert.Equal(t, rowsOf(upserted), rowsOf(copied))
+
+	side.Apply(first...)
+	side.Apply(second...)
+	want := tableOf(t, side)
+	for _, repeated := range [][]event.Recorded{second, first} {
+		side.Apply(repeated...)
+		assert.Equal(t, want, tableOf(t, side))
+	}
+}
+
+func TestALargeBatchLoadsItsRowsInGroupsOfLimitedSize(t *testing.T) {
+	t.Parallel()
+	for name, tenants := range map[string][]string{"without tenants": {""}, "with tenants": {"b", "a", "c"}} {
+		t.Run(name, func(t *testing.T) {
+			typ := sampleType(t)
+			typ.Tenanted = len(tenants) > 1
+			side := searchtest.New(t, pgtest.URL(t), typ, listing.Options{})
+			applyToAll := func(version event.Version, state sample) {
+				var events []event.Recorded
+				for i := range 120 {
+					events = append(events, side.Event(fmt.Sprint("s-", i/len(tenants)), version, state))
+					events[i].Tenant = tenants[i%len(tenants)]
+				}
+
+				side.Apply(events...)
+			}
+			applyToAll(1, &samplev1.Sample{Note: strings.Repeat("x", 160<<10)})
+			pgtest.Exec(t, side.Store.Pool(), `CREATE TABLE public.deletions (number serial, count bigint);
+				CREATE FUNCTION public.record() RETURNS trigger LANGUAGE plpgsql AS
+					'BEGIN INSERT INTO public.deletions (count) SELECT count(*) FROM deleted; RETURN NULL; END';
+				CREATE TRIGGER record AFTER DELETE ON cqrsflow_lab_tests_v1.states REFERENCING OLD TABLE AS deleted
+					EXECUTE FUNCTION public.record()`)
+
+			applyToAll(2, &samplev1.Sample{})
+
+			assert.Equal(t, []int{52, 52, 16}, column[int](t, side, `SELECT count FROM deletions ORDER BY number`),
+				"52 snapshots reach 8 MiB")
+			assert.Equal(t, slices.Repeat([]int{2}, 120),
+				column[int](t, side, `SELECT version FROM cqrsflow_lab_tests_v1.states`))
+		})
+	}
 }
 
 func TestALargeBatchMayRepeatFirstEvents(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	_ "embed"
 	"fmt"
 	"io/fs"
-	"slices"
 	"strings"
 	"testing/fstest"
 	"time"
@@ -161,7 +160,7 @@ type streamID struct {
 
 // compare orders rows by ID and tenant.
 func (s streamID) compare(other streamID) int {
-	return cmp.Or(cmp.Compare(s.id, other.id), cmp.Compare(s.tenant, other.tenant))
+	return cmp.Or(strings.Compare(string(s.id), string(other.id)), strings.Compare(s.tenant, other.tenant))
 }
 
 // streamIDOf returns the primary key of the row that an event changes.
@@ -171,31 +170,27 @@ func streamIDOf(e *event.Recorded) streamID { return streamID{e.Stream, e.Tenant
 type row struct {
 	aggregates.Snapshot
 	streamID
-	stored  event.Version   // the version in the table, or 0 for a new row
 	created time.Time       // the recorded time of the stream's first event
-	last    *event.Recorded // the last event that the batch has applied to the row
+	last    *event.Recorded // the stream's last event in the batch
 }
 
-// maxStreamsInMemory is how many streams are processed at a time. Their states may be large, and each state is in
-// memory three times: decoded, as a snapshot, and as the JSON of its view.
-const maxStreamsInMemory = 500
+// maxUpsertedEvents is the size of a batch up to which an upsert is faster than DELETE and COPY, which need more round
+// trips.
+const maxUpsertedEvents = 100
 
 // Apply implements readmodel.ReadModel.
 func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) error {
-	remaining, err := m.copyNewStreams(ctx, tx, b)
-	if err != nil {
+	if len(b.Events) > maxUpsertedEvents {
+		return m.replaceRows(ctx, tx, b)
+	}
+
+	var q pgx.Batch
+	if err := m.Queue(ctx, &q, b, readmodel.Tables{DB: tx}); err != nil {
 		return err
 	}
 
-	for _, events := range groupByStream(remaining, maxStreamsInMemory) {
-		var q pgx.Batch
-		if err := m.fold(ctx, &q, b, events, readmodel.Tables{DB: tx}); err != nil {
-			return err
-		}
-
-		if err := tx.SendBatch(ctx, &q).Close(); err != nil {
-			return fmt.Errorf("store %s: %w", m.Name(), err)
-		}
+	if err := tx.SendBatch(ctx, &q).Close(); err != nil {
+		return fmt.Errorf("store %s: %w", m.Name(), err)
 	}
 
 	return nil
@@ -203,59 +198,45 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) error {
 
 // Queue implements readmodel.Queued.
 func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *readmodel.Batch, current readmodel.Tables) error {
-	return m.fold(ctx, q, b, eventsOf(b), current)
-}
-
-func eventsOf(batch *readmodel.Batch) []*event.Recorded {
-	events := make([]*event.Recorded, len(batch.Events))
-	for i := range events {
-		events[i] = &batch.Events[i]
-	}
-
-	return events
-}
-
-// groupByStream divides events into groups of at most maxStreams streams. All events of a stream are in the same group,
-// so that each row is written once.
-func groupByStream(events []*event.Recorded, maxStreams int) (groups [][]*event.Recorded) {
-	groupOf := make(map[streamID]int, len(events))
-	for _, recorded := range events {
-		group, seen := groupOf[streamIDOf(recorded)]
-		if !seen {
-			group = len(groupOf) / maxStreams
-			groupOf[streamIDOf(recorded)] = group
-		}
-
-		if group == len(groups) {
-			groups = append(groups, make([]*event.Recorded, 0, min(len(events), 2*maxStreams)))
-		}
-
-		groups[group] = append(groups[group], recorded)
-	}
-
-	return groups
-}
-
-// fold applies the events to their rows, and queues the statement that stores the rows.
-func (m Model) fold(
-	ctx context.Context,
-	statements *pgx.Batch,
-	batch *readmodel.Batch,
-	events []*event.Recorded,
-	tables readmodel.Tables,
-) error {
-	rows, err := m.load(ctx, tables, events)
+	streams := streamsOf(b)
+	stored, err := m.load(ctx, current, streams)
 	if err != nil {
 		return err
 	}
 
-	for _, recorded := range events {
-		if err := m.applyEvent(batch, rows[streamIDOf(recorded)], recorded); err != nil {
+	changed := make([]*row, 0, len(streams))
+	for _, stream := range streams {
+		before := stored[stream.streamID]
+		after, err := m.fold(b, stream, before)
+		if err != nil {
 			return err
+		}
+		if after.Version > before.version {
+			changed = append(changed, after)
 		}
 	}
 
-	return m.store(statements, rows)
+	return m.store(q, changed)
+}
+
+// fold applies the events of a stream to its stored row, which is zero for a new stream.
+func (m Model) fold(batch *readmodel.Batch, stream streamEvents, stored storedRow) (folded *row, err error) {
+	folded = &row{streamID: stream.streamID, created: stored.created, last: stream.events[len(stream.events)-1]}
+	folded.Version = stored.version
+	folded.RecordedTime = stored.updated
+	if stored.version == 0 {
+		folded.State = m.List.Type.Initial()
+	} else if folded.State, err = m.List.Type.Codec.DecodeState(stored.snapshot); err != nil {
+		return nil, fmt.Errorf("state of %s: %w", stream.id, err)
+	}
+
+	for _, recorded := range stream.events {
+		if err := m.applyEvent(batch, folded, recorded); err != nil {
+			return nil, err
+		}
+	}
+
+	return folded, nil
 }
 
 // applyEvent applies an event to its row, unless the row already includes the event.
@@ -268,7 +249,6 @@ func (m Model) applyEvent(batch *readmodel.Batch, target *row, recorded *event.R
 		target.created = recorded.RecordedTime
 	}
 
-	target.last = recorded
 	target.Snapshot = aggregates.Snapshot{
 		State:        m.List.Type.Update(target.State, recorded.Body),
 		Version:      recorded.Version,
@@ -278,25 +258,21 @@ func (m Model) applyEvent(batch *readmodel.Batch, target *row, recorded *event.R
 }
 
 // load returns the rows as they are before the events. A stream whose first event is among the events needs no query.
-func (m Model) load(ctx context.Context, tables readmodel.Tables, events []*event.Recorded) (map[streamID]*row, error) {
-	rows := make(map[streamID]*row, min(len(events), maxStreamsInMemory))
-	var stored []streamID
-	for _, e := range events {
-		id := streamIDOf(e)
-		if rows[id] == nil {
-			rows[id] = &row{streamID: id, Snapshot: m.List.Type.EmptySnapshot()}
-			if e.Version > 1 {
-				stored = append(stored, id)
-			}
+func (m Model) load(
+	ctx context.Context, tables readmodel.Tables, streams []streamEvents,
+) (stored map[streamID]storedRow, err error) {
+	var ids []streamID
+	for _, stream := range streams {
+		if stream.events[0].Version > 1 {
+			ids = append(ids, stream.streamID)
 		}
 	}
 
-	if len(stored) == 0 {
-		return rows, nil
+	if len(ids) == 0 {
+		return stored, nil
 	}
 
-	slices.SortFunc(stored, streamID.compare)
-	where, args := m.selecting(stored)
+	where, args := m.selecting(ids)
 
 	var statements pgx.Batch
 	table := "states"
@@ -306,15 +282,15 @@ func (m Model) load(ctx context.Context, tables readmodel.Tables, events []*even
 		statements.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
 	}
 
-	statements.Queue(`SELECT id, tenant, version, snapshot, created_at FROM `+table+` WHERE `+where, args...).
-		Query(func(stored pgx.Rows) error {
-			return m.scan(stored, rows)
-		})
+	statements.Queue(`SELECT `+storedColumns+` FROM `+table+` WHERE `+where, args...).Query(func(rows pgx.Rows) error {
+		stored, err = collectStored(rows, len(ids))
+		return err
+	})
 	if err := tables.DB.SendBatch(ctx, &statements).Close(); err != nil {
 		return nil, fmt.Errorf("load %s: %w", m.Name(), err)
 	}
 
-	return rows, nil
+	return stored, nil
 }
 
 // selecting returns the condition that selects the rows of some streams, and its arguments.
@@ -333,44 +309,37 @@ func (m Model) selecting(streams []streamID) (condition string, args []any) {
 	return `id = ANY($1)`, []any{ids}
 }
 
-// scan copies the stored states from the result of a query into rows.
-func (m Model) scan(stored pgx.Rows, rows map[streamID]*row) error {
-	var id streamID
-	var version event.Version
-	var snapshot []byte
-	var created time.Time
-	columns := []any{(*string)(&id.id), &id.tenant, &version, &snapshot, &created}
-	_, err := pgx.ForEachRow(stored, columns, func() error {
-		state, err := m.List.Type.Codec.DecodeState(snapshot)
-		if err != nil {
-			return fmt.Errorf("state of %s: %w", id.id, err)
-		}
+// storedRow contains the columns of a row from which a batch continues.
+type storedRow struct {
+	version          event.Version
+	snapshot         []byte
+	created, updated time.Time
+}
 
-		r := rows[id]
-		r.State = state
-		r.Version = version
-		r.stored = version
-		r.created = created
+// storedColumns are the columns that collectStored reads.
+const storedColumns = "id, tenant, version, snapshot, created_at, updated_at"
+
+func collectStored(rows pgx.Rows, expected int) (map[streamID]storedRow, error) {
+	stored := make(map[streamID]storedRow, expected)
+	var id streamID
+	var next storedRow
+	columns := []any{
+		(*string)(&id.id), &id.tenant, (*int64)(&next.version), &next.snapshot, &next.created, &next.updated,
+	}
+	_, err := pgx.ForEachRow(rows, columns, func() error {
+		stored[id] = next
 		return nil
 	})
-	return err
+	return stored, err
 }
 
 // store queues the statement that writes the changed rows.
-func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
-	changed := make([]*row, 0, len(rows))
-	for _, changedRow := range rows {
-		if changedRow.Version > changedRow.stored {
-			changed = append(changed, changedRow)
-		}
-	}
-
+func (m Model) store(statements *pgx.Batch, changed []*row) error {
 	count := len(changed)
 	if count == 0 {
 		return nil
 	}
 
-	slices.SortFunc(changed, func(a, b *row) int { return a.compare(b.streamID) })
 	ids := make([]string, count)
 	versions := make([]int64, count)
 	states := make([]*string, count)

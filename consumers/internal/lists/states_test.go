@@ -93,10 +93,10 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// A batch with more streams than are kept in memory at a time is applied correctly.
+// A batch with more streams than a group has is applied correctly.
 func TestManyStreamsInABatch(t *testing.T) {
 	t.Parallel()
-	const streams = 1200
+	const streams = 5200
 	b := open(t)
 	var events []event.Recorded
 	for version := range event.Version(2) {
