@@ -135,7 +135,8 @@ func (m Model) Indexes() map[string]string {
 	}
 
 	for _, field := range m.List.Fields {
-		addIndex(m.List.FieldIndex(field))
+		name, definition := m.List.FieldIndex(field)
+		indexes[name] = definition
 		if definition := m.List.ColumnIndex(field); definition != "" {
 			addIndex(definition)
 		}
@@ -150,6 +151,15 @@ func (m Model) Indexes() map[string]string {
 	}
 
 	return indexes
+}
+
+// SupersededIndexes returns the names of the indexes that are dropped once those of Indexes exist.
+func (m Model) SupersededIndexes() (names []string) {
+	for _, field := range m.List.Fields {
+		names = append(names, m.List.SupersededIndexes(field)...)
+	}
+
+	return names
 }
 
 // streamID is the primary key of a row.

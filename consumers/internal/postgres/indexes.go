@@ -45,8 +45,30 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 			}
 		}
 
+		if err := v.dropSupersededIndexes(ctx, conn, schema); err != nil {
+			return err
+		}
+
 		return analyzeNewExpressions(ctx, conn, schema)
 	})
+}
+
+// dropSupersededIndexes drops the indexes that a built-in model has replaced without a new version. After a rollback,
+// the earlier release creates them again.
+func (v *Versions) dropSupersededIndexes(ctx context.Context, conn *pgx.Conn, schema string) error {
+	model, ok := v.model.(interface{ SupersededIndexes() []string })
+	if !ok {
+		return nil
+	}
+
+	for _, name := range model.SupersededIndexes() {
+		superseded := index{schema: schema, name: name}
+		if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS "+superseded.qualifiedName()); err != nil {
+			return fmt.Errorf("drop the index %s of %s: %w", name, schema, err)
+		}
+	}
+
+	return nil
 }
 
 // analyzeNewExpressions analyzes the large tables that have an index on an expression without statistics. Autovacuum

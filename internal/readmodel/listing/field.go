@@ -96,8 +96,9 @@ func (f Field) text() string {
 // QuotedColumn returns Column as an SQL identifier, because the name may be a keyword, such as "end".
 func (f Field) QuotedColumn() string { return `"` + f.Column + `"` }
 
-// SQL returns the expression that reads the field's value, exactly as the field's index defines it. cast is the SQL
-// type to which the text form of a value must be cast for a comparison.
+// SQL returns the expression by which the field's values are compared. Except for an enum, the field's index has
+// exactly this expression. cast is the SQL type to which the text form of a value must be cast for a
+// comparison.
 //
 // Unset fields are missing in the JSON, and count as the type's zero value. An unset time is NULL.
 func (f Field) SQL() (expression, cast string) {
@@ -105,16 +106,7 @@ func (f Field) SQL() (expression, cast string) {
 	case Bool:
 		return "coalesce((" + f.text() + ")::boolean, false)", "boolean"
 	case Enum: // by number, so that low, medium and high keep their order
-		enum := f.Schema.Enum()
-		cases := ""
-		for i := range enum.Values().Len() {
-			number := enum.Values().Get(i).Number()
-			cases += fmt.Sprintf("WHEN '%s' THEN %d ", codec.WordOf(enum, number), number)
-		}
-
-		// JSON contains a number instead of a word if the schema does not define the value.
-		return "CASE " + f.text() + " " + cases + "ELSE coalesce(substring(" + f.text() +
-			` FROM '^-{0,1}[0-9]{1,10}$')::bigint, 0) END`, "bigint"
+		return f.NumberSQL(f.text()), "bigint"
 	case Integer:
 		return "coalesce((" + f.text() + ")::numeric, 0)", "numeric"
 	case Money:
@@ -126,6 +118,20 @@ func (f Field) SQL() (expression, cast string) {
 	}
 
 	return Prefix(f.UntruncatedSQL()), "text"
+}
+
+// NumberSQL returns the expression for the number of an enum value. word is an expression for the value's JSON form.
+func (f Field) NumberSQL(word string) string {
+	enum := f.Schema.Enum()
+	cases := ""
+	for i := range enum.Values().Len() {
+		number := enum.Values().Get(i).Number()
+		cases += fmt.Sprintf("WHEN '%s' THEN %d ", codec.WordOf(enum, number), number)
+	}
+
+	// JSON contains a number instead of a word if the schema does not define the value.
+	return "CASE " + word + " " + cases + "ELSE coalesce(substring(" + word +
+		` FROM '^-{0,1}[0-9]{1,10}$')::bigint, 0) END`
 }
 
 // Elements returns the SQL expression for the values of a Repeated field as a JSON array, exactly as the field's index

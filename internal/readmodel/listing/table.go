@@ -25,29 +25,42 @@ func (l *List) HasStatesOf(schemaVersion int) bool {
 	return schemaVersion/(maxVersion+1) == l.SchemaVersion()/(maxVersion+1)
 }
 
-// FieldIndex returns the definition of a field's index. It depends on the field's name, kind and enum values.
-func (l *List) FieldIndex(f Field) string {
-	if f.Repeated { // jsonb_path_ops stores hashes, so values of any length fit
-		return "states USING gin ((" + f.Elements() + ") jsonb_path_ops) WITH (fastupdate = off)"
+// FieldIndex returns the name and the definition of a field's index. The name depends on the field's name, kind and
+// enum values, so it shows whether another version of the list has the same field.
+func (l *List) FieldIndex(f Field) (name, definition string) {
+	value, _ := f.SQL()
+	switch {
+	case f.Repeated: // jsonb_path_ops stores hashes, so values of any length fit
+		definition = "states USING gin ((" + f.Elements() + ") jsonb_path_ops) WITH (fastupdate = off)"
+	case f.Kind == Enum: // by word, as in the SQL view
+		definition = l.SortIndex(f.UntruncatedSQL())
+		return IndexName(definition + value), definition
+	default:
+		definition = l.SortIndex(value)
 	}
 
-	expression, _ := f.SQL()
-	return l.SortIndex(expression)
+	return IndexName(definition), definition
+}
+
+// SupersededIndexes returns the names of the indexes that the tables of release 0.1 have instead of FieldIndex.
+func (l *List) SupersededIndexes(f Field) []string {
+	if f.Kind != Enum || f.Repeated {
+		return nil
+	}
+
+	number, _ := f.SQL()
+	return []string{IndexName(l.SortIndex(number)), IndexName(l.LookupIndex(f.UntruncatedSQL()))}
 }
 
 // ColumnIndex returns the definition of the index for a field's column in the SQL view, or "" if FieldIndex serves that
-// column. FieldIndex has only the beginning of a text, and the number of an enum value instead of its word.
+// column. A text needs it, because a B-tree rejects long texts, and cannot serve both LIKE and the order of a language.
+// A radix tree has neither limit, but cannot sort.
 func (l *List) ColumnIndex(f Field) string {
-	switch {
-	case f.Repeated:
-		return ""
-	case f.Kind == Text: // Unlike a B-tree, a radix tree accepts texts of any length.
-		return "states USING spgist ((" + f.UntruncatedSQL() + "))"
-	case f.Kind == Enum:
-		return l.LookupIndex(f.UntruncatedSQL())
-	default:
+	if f.Kind != Text || f.Repeated {
 		return ""
 	}
+
+	return "states USING spgist ((" + f.UntruncatedSQL() + "))"
 }
 
 // SortIndex returns the definition of the index that orders a tenant's rows by an SQL expression.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
 // cursor is the end of a page: the sort key and the ID of its last row. The next page begins after this pair. So pages
@@ -79,6 +80,8 @@ type sortKey struct {
 	cast string
 	// isNullable is true if the column can be NULL, which sorts first. A cursor then has the empty key.
 	isNullable bool
+	// enum is set if column is the number of an enum's value, whereas the index has its word.
+	enum *listing.Field
 }
 
 // isValid reports whether PostgreSQL accepts a text from a cursor as a value of this key.

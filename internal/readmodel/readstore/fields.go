@@ -68,7 +68,8 @@ func (s *States) checkVersion(ctx context.Context, filter StateFilter, otherVers
 	}
 
 	for _, field := range s.fieldsOf(filter) {
-		if s.list.MayHidePersonalData() || !slices.Contains(indexes, listing.IndexName(s.list.FieldIndex(field))) {
+		index, _ := s.list.FieldIndex(field)
+		if s.list.MayHidePersonalData() || !slices.Contains(indexes, index) {
 			return s.wrapError(&RebuildingError{Field: field.Name})
 		}
 	}

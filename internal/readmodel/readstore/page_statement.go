@@ -38,6 +38,8 @@ type pageRequest struct {
 	clause *where
 	ranges []string
 	order  order
+	// eachValue replaces ranges if the rows are read for each value of an enum.
+	eachValue *valueRanges
 	// queryHash is the fingerprint of the cursors.
 	queryHash uint32
 }
@@ -62,12 +64,19 @@ func (s *States) parseRequest(tenant string, filter StateFilter) (r *pageRequest
 		after = &parsed
 	}
 
-	r.ranges = r.order.ranges(after, clause)
+	// The few matches of rare words are found faster through the index of the words, and then sorted.
+	if r.order.key.enum != nil && (len(filter.Words) == 0 || filter.hasCommonWords) {
+		r.eachValue = s.newValueRanges(r, after)
+	} else {
+		r.ranges = r.order.ranges(after, clause)
+	}
+
 	return r, nil
 }
 
 func (r *pageRequest) needsOwnPlan() bool {
-	return r.hasFacets() || len(r.Words) > 0 || slices.ContainsFunc(r.Where, Condition.needsOwnPlan)
+	return r.hasFacets() || len(r.Words) > 0 || r.eachValue != nil ||
+		slices.ContainsFunc(r.Where, Condition.needsOwnPlan)
 }
 
 // statementFor adds arguments to the request, so it must be called only once.
@@ -121,6 +130,10 @@ func (s *States) rowsSQL(selectList string, r *pageRequest) string {
 	if r.isRanked() {
 		best := "SELECT id, tenant, relevance FROM examined AS best WHERE " + r.ranges[0] + orderBy + limit
 		return selectList + s.from + "JOIN (" + best + ") AS best USING (id, tenant)" + orderBy
+	}
+
+	if r.eachValue != nil {
+		return r.eachValue.sql(selectList+s.from, r, limit)
 	}
 
 	selectRange := func(condition string) string {

@@ -138,7 +138,12 @@ func NewStates(pool pg.DB, definition *listing.List) *States {
 	for _, field := range definition.Fields {
 		if !field.Repeated {
 			column, cast := field.SQL()
-			s.sortKeys[field.Name] = sortKey{column: column, cast: cast, isNullable: field.Kind == listing.Time}
+			key := sortKey{column: column, cast: cast, isNullable: field.Kind == listing.Time}
+			if field.Kind == listing.Enum {
+				key.enum = &field
+			}
+
+			s.sortKeys[field.Name] = key
 		}
 	}
 
