@@ -180,11 +180,12 @@ func (m Model) copyRow(rows *pg.CopyWriter, added *row) error {
 		return added.rejectEncoding(err)
 	}
 
-	values := []any{
+	const usualColumns = 24
+	values := append(make([]any, 0, usualColumns),
 		string(added.id), added.tenant, int64(added.Version), added.created, added.RecordedTime,
 		encoded.snapshot, nullableJSON(encoded.viewJSON), int32(len(encoded.viewJSON)), nullableJSON(encoded.times),
 		m.List.BinaryVector(added.id, encoded.view),
-	}
+	)
 	for _, relation := range m.List.Type.Relations {
 		users, err := added.users(relation)
 		if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // migration creates the table. Model.Migrations adds the columns of the relations, the times and the amounts.
@@ -359,7 +360,7 @@ func (m Model) store(statements *pgx.Batch, changed []*row) error {
 	words := make([]string, count)
 	tenants := make([]string, count)
 	times := make([]*string, count)
-	views := make([]proto.Message, count)
+	views := make([]listing.EncodedView, count)
 	for i, changedRow := range changed {
 		encoded, err := m.encode(changedRow)
 		if err != nil {
@@ -397,7 +398,7 @@ func (m Model) store(statements *pgx.Batch, changed []*row) error {
 }
 
 // storedValues returns the values of a time or an amount in some views, as an argument of upsertSQL.
-func storedValues(field listing.Field, views []proto.Message) any {
+func storedValues(field listing.Field, views []listing.EncodedView) any {
 	if field.Kind == listing.Money {
 		amounts := make([]string, len(views))
 		for i, view := range views {
@@ -473,7 +474,7 @@ func (m Model) upsertSQL() string {
 type encodedState struct {
 	snapshot []byte // the complete state, from which the next batch continues
 	// view and viewJSON are nil if the state has no view.
-	view     proto.Message
+	view     listing.EncodedView
 	viewJSON []byte
 	times    []byte // JSON of listing.TimesOf, or nil if the view is the state itself
 }
@@ -506,12 +507,19 @@ func (m Model) encode(changed *row) (encodedState, error) {
 		return encoded, nil
 	}
 
-	viewJSON, err := aggregate.Codec.JSON(view)
+	message := view.(proto.Message) // listing.New checks this type
+	encoded.view = snapshot
+	if aggregate.Funcs.View != nil {
+		if encoded.view, err = codec.Marshal(message); err != nil {
+			return encodedState{}, err
+		}
+	}
+
+	viewJSON, err := codec.JSONFrom(encoded.view, message)
 	if err != nil {
 		return encodedState{}, err
 	}
 
-	encoded.view = view.(proto.Message) // listing.New checks this type
 	encoded.viewJSON = projection.CleanJSON(viewJSON)
 	return encoded, nil
 }

@@ -74,30 +74,16 @@ func (p path) isSingular() bool {
 	return !slices.ContainsFunc(p, protoreflect.FieldDescriptor.IsList)
 }
 
-// messageIn returns the message at a singular path, or nil if it is unset. outer may be nil.
-func (p path) messageIn(outer proto.Message) proto.Message {
-	if outer == nil {
-		return nil
-	}
-
-	message := outer.ProtoReflect()
-	for _, step := range p {
-		if !message.Has(step) {
-			return nil
-		}
-
-		message = message.Get(step).Message()
-	}
-
-	return message.Interface()
-}
-
 // Text returns the value of a single text field in a view.
 func (f Field) Text(view proto.Message) string {
-	parent := f.path[:len(f.path)-1].messageIn(view)
-	if parent == nil {
-		return ""
+	value := protoreflect.ValueOfMessage(view.ProtoReflect())
+	for _, step := range f.path {
+		if !value.Message().Has(step) {
+			return ""
+		}
+
+		value = value.Message().Get(step)
 	}
 
-	return parent.ProtoReflect().Get(f.path.last()).String()
+	return value.String()
 }

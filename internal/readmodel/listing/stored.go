@@ -6,13 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // PostgreSQL is slow at parsing a time or an amount out of JSON, and an index on such an expression does it for each
@@ -81,20 +79,27 @@ func (l *List) checkStored(field Field) error {
 	return nil
 }
 
-// StoredValue returns the value of a field of List.Stored in a view, which may be nil. A time is a time.Time in whole
-// microseconds, or nil if it is unset. An amount is a pg.Numeric.
-func (f Field) StoredValue(view proto.Message) any {
-	value := f.path.messageIn(view)
+// EncodedView is the view of a stream as codec.Marshal encodes it, or nil if the stream is hidden.
+type EncodedView []byte
+
+// StoredValue returns the value of a field of List.Stored in a view. A time is a time.Time in whole microseconds, or
+// nil if it is unset. An amount is a pg.Numeric.
+func (f Field) StoredValue(view EncodedView) any {
+	value := codec.EncodedField{Bytes: view}
+	for _, step := range f.path {
+		value = codec.FindField(value.Bytes, step.Number())
+	}
+
 	if f.Kind == Money {
-		money, _ := value.(*typev1.Money)
-		return numericOf(money.GetAmount())
+		const amountNumber = 1
+		return numericOf(string(codec.FindField(value.Bytes, amountNumber).Bytes))
+	}
+	if value.Number == 0 {
+		return nil
 	}
 
-	if timestamp, isSet := value.(*timestamppb.Timestamp); isSet {
-		return timestamp.AsTime().Truncate(time.Microsecond)
-	}
-
-	return nil
+	seconds, nanos := codec.DecodeTimestamp(value.Bytes)
+	return time.Unix(seconds, int64(nanos)).UTC().Truncate(time.Microsecond)
 }
 
 // numericOf returns 0 for an amount that is not a number. An aggregate may record any text.

@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
 )
@@ -28,7 +26,7 @@ type occurrence struct {
 
 // occurrences returns the result of Words with positions. It skips a position between two texts, so that no phrase
 // spans both texts. The result is empty if view is nil, or if the list cannot be searched.
-func (l *List) occurrences(id event.StreamID, view proto.Message) []occurrence {
+func (l *List) occurrences(id event.StreamID, view EncodedView) []occurrence {
 	if len(l.SearchFields) == 0 || view == nil {
 		return nil
 	}
@@ -47,7 +45,7 @@ func (l *List) occurrences(id event.StreamID, view proto.Message) []occurrence {
 			found = append(found, occurrence{term: part, position: position, rank: rank})
 		}
 	}
-	l.Words(id, inMessage(view), func(rank int, terms []fulltext.Token) {
+	l.Words(id, inEncoded(view), func(rank int, terms []fulltext.Token) {
 		if len(terms) == 1 && position > sparePositions {
 			add(terms[0], maxPosition, Ranks-1) // a position has only one rank
 			return
@@ -91,8 +89,8 @@ func continueFrequentTerms(all []occurrence) {
 // rankLabels contains the letter by which a tsvector marks each rank.
 const rankLabels = "ABCD"
 
-// Vector returns the words of a stream in the text form of a tsvector. view is nil for a stream that is not listed.
-func (l *List) Vector(id event.StreamID, view proto.Message) string {
+// Vector returns the words of a stream in the text form of a tsvector.
+func (l *List) Vector(id event.StreamID, view EncodedView) string {
 	var vector strings.Builder
 	for _, o := range l.occurrences(id, view) {
 		writeLexeme(&vector, o.term)
@@ -107,7 +105,7 @@ func (l *List) Vector(id event.StreamID, view proto.Message) string {
 
 // BinaryVector returns the same tsvector as Vector in the binary format, which the server does not normalize: the
 // number of distinct terms, and then each term with its positions in ascending order.
-func (l *List) BinaryVector(id event.StreamID, view proto.Message) []byte {
+func (l *List) BinaryVector(id event.StreamID, view EncodedView) []byte {
 	rest := l.occurrences(id, view)
 	slices.SortFunc(rest, func(a, b occurrence) int {
 		return cmp.Or(strings.Compare(a.term, b.term), a.position-b.position)

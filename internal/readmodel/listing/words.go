@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // SearchField is a text field that is searched. It may be repeated, or belong to a repeated message.
@@ -49,28 +49,17 @@ func allTextFields(message protoreflect.MessageDescriptor) (fields []SearchField
 	return fields
 }
 
-// eachInMessage calls yield for each text at the path in a message.
-func (p path) eachInMessage(message protoreflect.Message, yield func(string)) {
-	if len(p) == 0 || !message.Has(p[0]) {
-		return
-	}
-
-	visit := func(v protoreflect.Value) {
-		if len(p) == 1 {
-			yield(v.String())
-		} else {
-			p[1:].eachInMessage(v.Message(), yield)
+// eachEncoded calls yield for each text at the path in an encoded message.
+func (p path) eachEncoded(message []byte, yield func(string)) {
+	for number := p[0].Number(); len(message) > 0; {
+		var field codec.EncodedField
+		switch field, message = codec.NextField(message); {
+		case field.Number != number:
+		case len(p) == 1:
+			yield(string(field.Bytes))
+		default:
+			p[1:].eachEncoded(field.Bytes, yield)
 		}
-	}
-
-	field := message.Get(p[0])
-	if !p[0].IsList() {
-		visit(field)
-		return
-	}
-
-	for i := range field.List().Len() {
-		visit(field.List().Get(i))
 	}
 }
 
@@ -112,10 +101,9 @@ func (l *List) rank(i int) int {
 // Source calls yield for each text that a stream has in a search field.
 type Source func(field SearchField, yield func(string))
 
-// inMessage returns a Source that reads a message.
-func inMessage(view proto.Message) Source {
-	message := view.ProtoReflect()
-	return func(field SearchField, yield func(string)) { field.path.eachInMessage(message, yield) }
+// inEncoded returns a Source that reads an encoded view.
+func inEncoded(view EncodedView) Source {
+	return func(field SearchField, yield func(string)) { field.path.eachEncoded(view, yield) }
 }
 
 // InJSON returns a Source that reads a row, which must be valid JSON.

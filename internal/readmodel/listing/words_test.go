@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 func searched(t *testing.T, fields ...string) *List {
@@ -22,11 +24,16 @@ func searched(t *testing.T, fields ...string) *List {
 }
 
 func TestVector(t *testing.T) {
-	state := &orderv1.OrderState{
+	encode := func(state *orderv1.OrderState) EncodedView {
+		encoded, err := codec.Marshal(state)
+		require.NoError(t, err)
+		return encoded
+	}
+	state := encode(&orderv1.OrderState{
 		Customer: "Ada",
 		Lines:    []*orderv1.LineItem{{Sku: "cd-1", Name: "Kind of Blue"}, {Name: "Ascension"}},
 		Notes:    []*orderv2.Note{{Text: "a gift"}},
-	}
+	})
 	// Texts have ranks in the order of the fields, and a gap between them.
 	got := searched(t, "lines.name", "notes.text").Vector("o-1", state)
 	if want := "'o':1A '1':2A 'kind':4A 'of':5A 'blue':6A 'ascension':8A 'a':10B 'gift':11B "; got != want {
@@ -39,7 +46,7 @@ func TestVector(t *testing.T) {
 		t.Errorf("all texts: %s", got)
 	}
 
-	long := all.Vector("o-1", &orderv1.OrderState{Customer: strings.Repeat("word ", 2*maxWords) + "needle"})
+	long := all.Vector("o-1", encode(&orderv1.OrderState{Customer: strings.Repeat("word ", 2*maxWords) + "needle"}))
 	if n := strings.Count(long, "'word"); n != maxWords-1 { // without the two of the ID, and one for the rest
 		t.Errorf("%d words of a long text", n)
 	}
@@ -47,13 +54,13 @@ func TestVector(t *testing.T) {
 		t.Error("the last word of a long text is missing")
 	}
 
-	if n := len(all.Vector("o-1", &orderv1.OrderState{
+	if n := len(all.Vector("o-1", encode(&orderv1.OrderState{
 		Customer: strings.Repeat(strings.Repeat("𐐷", 64)+" ", maxWords),
-	})); n > maxBytes+1000 {
+	}))); n > maxBytes+1000 {
 		t.Errorf("%d bytes of one with long words", n)
 	}
 
-	if got := all.Vector("o-1", (*orderv1.OrderState)(nil)); got != "'o':1A '1':2A " {
+	if got := all.Vector("o-1", encode(nil)); got != "'o':1A '1':2A " {
 		t.Errorf("of no state: %s", got)
 	}
 }

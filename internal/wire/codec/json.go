@@ -8,11 +8,11 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -24,63 +24,127 @@ import (
 // JSON implements schemas.JSON, which describes the format. If m contains text that is not valid UTF-8, or fails
 // [Check], the error wraps [event.ErrInvalid].
 func JSON(m proto.Message) ([]byte, error) {
-	// The JSON parsers of Go and PostgreSQL also limit the nesting depth.
-	if f := inspect(m, MaxDepth); f != nil && f.Message == tooDeep {
-		return nil, Check(m)
+	if err := checkDepth(m); err != nil {
+		return nil, err
 	}
 
-	const usualBytes = 384
-	out, err := appendMessage(make([]byte, 0, usualBytes), m.ProtoReflect())
+	encoded, err := proto.MarshalOptions{AllowPartial: true}.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("%w: render %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(), err)
+		return nil, renderingError(m, withoutProtoPrefix(err))
 	}
 
-	return out, nil
+	return render(m, encoded)
 }
 
-func appendMessage(buf []byte, m protoreflect.Message) ([]byte, error) {
-	if m.Descriptor().ParentFile().Package() == "google.protobuf" {
-		return appendWellKnown(buf, m)
+// JSONFrom is like [JSON] for a caller who has the result of [Marshal] for m.
+func JSONFrom(encoded []byte, m proto.Message) ([]byte, error) {
+	if err := checkDepth(m); err != nil {
+		return nil, err
 	}
 
+	return render(m, encoded)
+}
+
+// checkDepth is needed because the JSON parsers of Go and PostgreSQL also limit the nesting depth.
+func checkDepth(m proto.Message) error {
+	if f := inspect(m, MaxDepth); f != nil && f.Message == tooDeep {
+		return Check(m)
+	}
+
+	return nil
+}
+
+// render converts the encoding of m to JSON.
+func render(m proto.Message, encoded []byte) ([]byte, error) {
+	const usualGrowth, spareBytes = 3, 64
+	buf := make([]byte, 0, min(usualGrowth*len(encoded), len(encoded)+4<<10)+spareBytes)
+	buf, err := jsonLayoutOf(m.ProtoReflect().Descriptor()).appendMessage(buf, encoded)
+	if err != nil {
+		return nil, renderingError(m, err)
+	}
+
+	return buf, nil
+}
+
+func renderingError(m proto.Message, cause error) error {
+	return fmt.Errorf("%w: render %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(), cause)
+}
+
+// jsonMember is a field of a message that is set, with the encoding of all its values.
+type jsonMember struct {
+	field *jsonField
+	data  []byte
+}
+
+func (l *jsonLayout) appendMessage(buf, data []byte) ([]byte, error) {
+	switch {
+	case l.isTimestamp:
+		return appendTime(buf, data)
+	case l.wellKnown != nil:
+		return appendWellKnown(buf, l.wellKnown, data)
+	}
+
+	const usualMembers = 8
 	buf = append(buf, '{')
-	fields := m.Descriptor().Fields()
-	first := true
-	for i := range fields.Len() {
-		field := fields.Get(i)
-		if !m.Has(field) {
-			continue
-		}
-		if !first {
+	for i, next := range l.appendMembers(make([]jsonMember, 0, usualMembers), data) {
+		if i > 0 {
 			buf = append(buf, ',')
 		}
 
-		first = false
 		buf = append(buf, '"')
-		buf = append(buf, field.JSONName()...)
+		buf = append(buf, next.field.name...)
 		buf = append(buf, '"', ':')
 		var err error
-		switch value := m.Get(field); {
-		case field.IsMap():
-			buf, err = appendMap(buf, field, value.Map())
-		case field.IsList():
-			buf, err = appendList(buf, field, value.List())
+		switch {
+		case next.field.isMap:
+			buf, err = next.field.appendMap(buf, next.data)
+		case next.field.isList:
+			buf, err = next.field.appendList(buf, next.data)
 		default:
-			buf, err = appendValue(buf, field, value)
+			value, _ := NextField(next.data)
+			buf, err = next.field.appendValue(buf, value)
 		}
 
 		if err != nil {
-			return buf, fmt.Errorf("%s: %w", field.JSONName(), err)
+			return buf, fmt.Errorf("%s: %w", next.field.name, err)
 		}
 	}
 
 	return append(buf, '}'), nil
 }
 
+// appendMembers appends the declared fields of an encoded message, in the order of the schema. The encoder has another
+// order, but keeps the values of a field together.
+func (l *jsonLayout) appendMembers(members []jsonMember, data []byte) []jsonMember {
+	var previous *jsonField
+	for len(data) > 0 {
+		value, rest := NextField(data)
+		size := len(data) - len(rest)
+		switch field := l.fields[value.Number]; {
+		case field == nil || !field.accepts(value.Type):
+			previous = nil
+		case field == previous:
+			last := &members[len(members)-1]
+			last.data = last.data[:len(last.data)+size]
+		default:
+			members = append(members, jsonMember{field: field, data: data[:size]})
+			previous = field
+		}
+
+		data = rest
+	}
+
+	slices.SortFunc(members, func(a, b jsonMember) int { return a.field.position - b.field.position })
+	return members
+}
+
 // appendTime appends a time in the format of protobuf JSON: in UTC, with 0, 3, 6 or 9 fractional digits.
-func appendTime(buf []byte, t *timestamppb.Timestamp) ([]byte, error) {
-	if err := t.CheckValid(); err != nil {
-		return buf, withoutProtoPrefix(err)
+func appendTime(buf, data []byte) ([]byte, error) {
+	seconds, nanos := DecodeTimestamp(data)
+	t := timestamppb.Timestamp{Seconds: seconds, Nanos: nanos}
+	if !t.IsValid() {
+		invalid := timestamppb.Timestamp{Seconds: seconds, Nanos: nanos} // CheckValid moves its receiver to the heap
+		return buf, withoutProtoPrefix(invalid.CheckValid())
 	}
 
 	// Package time formats RFC 3339 several times faster than other layouts, but omits all trailing zeros.
@@ -96,12 +160,13 @@ func appendTime(buf []byte, t *timestamppb.Timestamp) ([]byte, error) {
 
 // appendWellKnown appends a well-known type, such as Duration. It uses the protobuf library, and removes the random
 // spaces that the library adds.
-func appendWellKnown(buf []byte, m protoreflect.Message) ([]byte, error) {
-	if t, ok := m.Interface().(*timestamppb.Timestamp); ok { // fast path: timestamps are common
-		return appendTime(buf, t)
+func appendWellKnown(buf []byte, typ protoreflect.MessageType, data []byte) ([]byte, error) {
+	m := typ.New().Interface()
+	if err := proto.Unmarshal(data, m); err != nil {
+		return buf, withoutProtoPrefix(err)
 	}
 
-	text, err := protojson.Marshal(m.Interface())
+	text, err := protojson.Marshal(m)
 	if err != nil {
 		return buf, withoutProtoPrefix(err)
 	}
@@ -111,15 +176,25 @@ func appendWellKnown(buf []byte, m protoreflect.Message) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-func appendList(buf []byte, field protoreflect.FieldDescriptor, list protoreflect.List) ([]byte, error) {
+func (f *jsonField) appendList(buf, data []byte) ([]byte, error) {
 	buf = append(buf, '[')
-	for i := range list.Len() {
-		if i > 0 {
+	start := len(buf)
+	var packed []byte // the remaining elements of a packed list
+	for len(data) > 0 || len(packed) > 0 {
+		var element EncodedField
+		if len(packed) > 0 {
+			element, packed = nextValue(0, f.wireType, packed)
+		} else if element, data = NextField(data); element.Type != f.wireType {
+			packed = element.Bytes
+			continue
+		}
+
+		if len(buf) > start {
 			buf = append(buf, ',')
 		}
 
 		var err error
-		if buf, err = appendValue(buf, field, list.Get(i)); err != nil {
+		if buf, err = f.appendValue(buf, element); err != nil {
 			return buf, err
 		}
 	}
@@ -127,19 +202,26 @@ func appendList(buf []byte, field protoreflect.FieldDescriptor, list protoreflec
 	return append(buf, ']'), nil
 }
 
-func appendMap(buf []byte, field protoreflect.FieldDescriptor, entries protoreflect.Map) ([]byte, error) {
-	// Each key is formatted once, because formatting takes far longer than comparing.
-	type entry struct {
-		key   string
-		value protoreflect.Value
+// appendMap sorts the entries by the texts of their keys.
+func (f *jsonField) appendMap(buf, data []byte) ([]byte, error) {
+	const keyNumber, valueNumber = 1, 2
+	keyField := f.nested().fields[keyNumber]
+	valueField := f.nested().fields[valueNumber]
+
+	type entry struct{ key, data []byte }
+	var sorted []entry
+	for len(data) > 0 {
+		var next EncodedField
+		next, data = NextField(data)
+		key := FindField(next.Bytes, keyNumber)
+		if keyField.kind != protoreflect.StringKind {
+			key.Bytes = keyField.appendScalar(nil, key.bits())
+		}
+
+		sorted = append(sorted, entry{key.Bytes, next.Bytes})
 	}
-	sorted := make([]entry, 0, entries.Len())
-	entries.Range(func(key protoreflect.MapKey, value protoreflect.Value) bool {
-		sorted = append(sorted, entry{key.String(), value})
-		return true
-	})
-	slices.SortFunc(sorted, func(a, b entry) int { return strings.Compare(a.key, b.key) })
-	valueField := field.MapValue()
+
+	slices.SortFunc(sorted, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
 	buf = append(buf, '{')
 	for i, next := range sorted {
 		if i > 0 {
@@ -151,8 +233,7 @@ func appendMap(buf []byte, field protoreflect.FieldDescriptor, entries protorefl
 			return buf, err
 		}
 
-		buf = append(buf, ':')
-		if buf, err = appendValue(buf, valueField, next.value); err != nil {
+		if buf, err = valueField.appendValue(append(buf, ':'), FindField(next.data, valueNumber)); err != nil {
 			return buf, err
 		}
 	}
@@ -160,45 +241,43 @@ func appendMap(buf []byte, field protoreflect.FieldDescriptor, entries protorefl
 	return append(buf, '}'), nil
 }
 
-func appendValue(buf []byte, field protoreflect.FieldDescriptor, value protoreflect.Value) ([]byte, error) {
-	if field.Kind() == protoreflect.StringKind { // Interface would allocate
-		return appendString(buf, value.String())
+func (f *jsonField) appendValue(buf []byte, value EncodedField) ([]byte, error) {
+	switch {
+	case f.kind == protoreflect.StringKind:
+		return appendString(buf, value.Bytes)
+	case f.nested != nil:
+		return f.nested().appendMessage(buf, value.Bytes)
+	case f.kind == protoreflect.BytesKind:
+		return append(base64.StdEncoding.AppendEncode(append(buf, '"'), value.Bytes), '"'), nil
+	case f.isQuoted:
+		return append(f.appendScalar(append(buf, '"'), value.bits()), '"'), nil
+	default:
+		return f.appendScalar(buf, value.bits()), nil
+	}
+}
+
+// appendScalar appends a bool, a number or an enum value. An enum value that the schema does not define is a number.
+func (f *jsonField) appendScalar(buf []byte, bits uint64) []byte {
+	switch f.kind {
+	case protoreflect.BoolKind:
+		return strconv.AppendBool(buf, bits != 0)
+	case protoreflect.FloatKind:
+		return appendFloat(buf, float64(math.Float32frombits(uint32(bits))), 32)
+	case protoreflect.DoubleKind:
+		return appendFloat(buf, math.Float64frombits(bits), 64)
+	case protoreflect.Uint32Kind, protoreflect.Fixed32Kind, protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+		return strconv.AppendUint(buf, bits, 10)
+	case protoreflect.Sint32Kind, protoreflect.Sint64Kind:
+		return strconv.AppendInt(buf, protowire.DecodeZigZag(bits), 10)
+	case protoreflect.Int64Kind, protoreflect.Sfixed64Kind:
+		return strconv.AppendInt(buf, int64(bits), 10)
 	}
 
-	switch v := value.Interface().(type) {
-	case bool:
-		return strconv.AppendBool(buf, v), nil
-	case int32:
-		return strconv.AppendInt(buf, int64(v), 10), nil
-	case int64:
-		if IsNumber(field) {
-			return strconv.AppendInt(buf, v, 10), nil
-		}
-
-		return append(strconv.AppendInt(append(buf, '"'), v, 10), '"'), nil
-	case uint32:
-		return strconv.AppendUint(buf, uint64(v), 10), nil
-	case uint64:
-		if IsNumber(field) {
-			return strconv.AppendUint(buf, v, 10), nil
-		}
-
-		return append(strconv.AppendUint(append(buf, '"'), v, 10), '"'), nil
-	case float32:
-		return appendFloat(buf, float64(v), 32), nil
-	case float64:
-		return appendFloat(buf, v, 64), nil
-	case []byte:
-		buf = append(buf, '"')
-		buf = base64.StdEncoding.AppendEncode(buf, v)
-		return append(buf, '"'), nil
-	case protoreflect.EnumNumber:
-		return appendEnum(buf, field.Enum(), v)
-	case protoreflect.Message:
-		return appendMessage(buf, v)
+	if word, isDefined := f.words[protoreflect.EnumNumber(bits)]; isDefined {
+		return append(buf, word...)
 	}
 
-	return buf, fmt.Errorf("cannot render a field of kind %s", field.Kind())
+	return strconv.AppendInt(buf, int64(int32(bits)), 10)
 }
 
 // IsNumber reports whether a 64-bit integer field is encoded as a JSON number rather than a string, that is, whether
@@ -206,15 +285,6 @@ func appendValue(buf []byte, field protoreflect.FieldDescriptor, value protorefl
 func IsNumber(field protoreflect.FieldDescriptor) bool {
 	o, _ := field.Options().(*descriptorpb.FieldOptions)
 	return o.GetJstype() == descriptorpb.FieldOptions_JS_NUMBER
-}
-
-// appendEnum appends the word for a value, or its number if the schema does not define it.
-func appendEnum(buf []byte, enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber) ([]byte, error) {
-	if enum.Values().ByNumber(number) == nil {
-		return strconv.AppendInt(buf, int64(number), 10), nil
-	}
-
-	return appendString(buf, WordOf(enum, number))
 }
 
 func appendFloat(buf []byte, v float64, bits int) []byte {
@@ -230,16 +300,15 @@ func appendFloat(buf []byte, v float64, bits int) []byte {
 	return strconv.AppendFloat(buf, v, 'g', -1, bits)
 }
 
-func appendString(buf []byte, s string) ([]byte, error) {
-	if !utf8.ValidString(s) {
+func appendString(buf, s []byte) ([]byte, error) {
+	if !utf8.Valid(s) {
 		return buf, fmt.Errorf("%.40q is not valid UTF-8", s)
 	}
 
 	const hex = "0123456789abcdef"
 	buf = append(buf, '"')
 	start := 0
-	for i := range len(s) {
-		c := s[i]
+	for i, c := range s {
 		if c >= 0x20 && c != '"' && c != '\\' {
 			continue
 		}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"google.golang.org/protobuf/proto"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -151,7 +150,7 @@ func columnsOf(list *listing.List, rows []Row) ([]any, error) {
 		views[i] = string(state)
 		created[i] = row.Created
 		updated[i] = row.RecordedTime
-		words[i] = list.Vector(row.ID, list.Type.View(row.State).(proto.Message))
+		words[i] = list.Vector(row.ID, snapshots[i]) // an order is its own view
 	}
 
 	return []any{ids, versions, owners, views, created, updated, snapshots, words}, nil
