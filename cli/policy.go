@@ -232,24 +232,23 @@ func (c *policyExplainCmd) explainCommand(
 		return policy.Explanation{}, err
 	}
 
-	request := &policy.Request{
-		Principal:  caller,
-		Command:    commandType.Type,
-		Tenant:     stream.Tenant,
-		Aggregate:  stream.Aggregate,
-		Stream:     stream.Stream,
-		Exists:     !c.New,
-		Attributes: aggregate.Attributes(aggregate.Initial()),
-		Members:    aggregate.MembersOf(stream.Stream, aggregate.Initial()),
-		Assigned:   aggregates.Members{},
-		Backdated:  c.Backdated,
-	}
-	if err := c.applyFlags(aggregate, request); err != nil {
+	facts := aggregate.Facts(stream.Stream, aggregate.Initial())
+	facts.Assigned = aggregates.Members{}
+	if err := c.applyFlags(aggregate, facts); err != nil {
 		return policy.Explanation{}, subcommand.UsageError{Err: err}
 	}
 
 	result.Action = commandType.Type
-	return set.ExplainCommand(request)
+	return set.ExplainCommand(&policy.Request{
+		Principal: caller,
+		Command:   commandType.Type,
+		Tenant:    stream.Tenant,
+		Aggregate: stream.Aggregate,
+		Stream:    stream.Stream,
+		Exists:    !c.New,
+		Facts:     func() aggregates.Facts { return facts },
+		Backdated: c.Backdated,
+	})
 }
 
 // write prints the result as a table.
@@ -329,28 +328,28 @@ func parsePrincipal(text string, roles []string) (principal.Principal, error) {
 }
 
 // applyFlags sets the attributes and the users that --attr and --assigns name.
-func (c *policyExplainCmd) applyFlags(aggregate *aggregates.Type, request *policy.Request) (err error) {
+func (c *policyExplainCmd) applyFlags(aggregate *aggregates.Type, facts aggregates.Facts) (err error) {
 	for name, text := range c.Assigns {
-		if request.Assigned[name], err = parseUsers(aggregate, name, text); err != nil {
+		if facts.Assigned[name], err = parseUsers(aggregate, name, text); err != nil {
 			return err
 		}
 	}
 
 	for name, text := range c.Attr {
 		if _, isRelation := aggregate.Relation(name); isRelation {
-			if request.Members[name], err = parseUsers(aggregate, name, text); err != nil {
+			if facts.Members[name], err = parseUsers(aggregate, name, text); err != nil {
 				return err
 			}
 
 			continue
 		}
 
-		initial, ok := request.Attributes[name]
+		initial, ok := facts.Attributes[name]
 		if !ok {
 			return fmt.Errorf("%s has no attribute %q; `cqrsflow policy schema` lists them", aggregate.Name, name)
 		}
 
-		if request.Attributes[name], err = parseAttribute(initial, text); err != nil {
+		if facts.Attributes[name], err = parseAttribute(initial, text); err != nil {
 			return fmt.Errorf("the attribute %s is %q: it must be %w", name, text, err)
 		}
 	}

@@ -22,7 +22,8 @@ func Plural(name string) Option {
 // stream exists.
 //
 // The function f must be pure. Each value must be a string, a bool or an int64. Convert enums with schemas.Word. For
-// every state, including the empty state, f must return the same keys with the same types.
+// every state, including the empty state, f must return the same keys with the same types. It is not called for a
+// command that the caller's roles alone decide.
 //
 // Only policies for commands can use attributes. Declare the users of a stream with [Relation] instead.
 func Attributes[S proto.Message](f func(state S) map[string]any) Option {

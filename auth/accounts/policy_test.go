@@ -7,6 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
@@ -33,10 +34,10 @@ func TestOnlyIdentityRecordsUsers(t *testing.T) {
 		for _, c := range typ.Commands {
 			may := func(p principal.Principal) bool {
 				return set.Command(&policy.Request{
-					Principal:  p,
-					Command:    c.Type,
-					Stream:     "s-1",
-					Attributes: typ.Attributes(typ.Initial()),
+					Principal: p,
+					Command:   c.Type,
+					Stream:    "s-1",
+					Facts:     func() aggregates.Facts { return typ.Facts("s-1", typ.Initial()) },
 				}).Allowed
 			}
 			records := c.Type == "cqrsflow.user.v1.RecordUser"

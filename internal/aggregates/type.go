@@ -142,6 +142,20 @@ func (t *Type) Attributes(state any) map[string]any {
 	return t.Funcs.Attributes(state)
 }
 
+// Facts are the values that the application's code computes for the authorization of a command.
+type Facts struct {
+	// Attributes are those of the stream's state (see decider.Attributes).
+	Attributes map[string]any
+	// Members contains the users in the relations of that state. Assigned contains the users that the command puts
+	// into relations.
+	Members, Assigned Members
+}
+
+// Facts returns the facts about a state. It leaves Assigned empty, because that depends on the command.
+func (t *Type) Facts(id event.StreamID, state any) Facts {
+	return Facts{Attributes: t.Attributes(state), Members: t.MembersOf(id, state)}
+}
+
 // View returns the form of a state that clients receive: its decider.View, or the state itself if the type has no view.
 // It returns nil for a hidden or deleted stream.
 func (t *Type) View(state any) any {

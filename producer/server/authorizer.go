@@ -24,15 +24,13 @@ func (a Authorizer) FindHold(request *processor.AuthorizationRequest) (id string
 
 func policyRequestOf(request *processor.AuthorizationRequest) *policy.Request {
 	return &policy.Request{
-		Principal:  request.Principal,
-		Command:    request.Command,
-		Tenant:     request.Tenant,
-		Aggregate:  request.Aggregate,
-		Stream:     request.Stream,
-		Exists:     request.Exists,
-		Attributes: request.Attributes,
-		Members:    request.Members,
-		Assigned:   request.Assigned,
-		Backdated:  request.Backdated,
+		Principal: request.Principal,
+		Command:   request.Command,
+		Tenant:    request.Tenant,
+		Aggregate: request.Aggregate,
+		Stream:    request.Stream,
+		Exists:    request.Exists,
+		Facts:     request.Facts,
+		Backdated: request.Backdated,
 	}
 }

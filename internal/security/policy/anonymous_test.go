@@ -26,7 +26,7 @@ func TestAPermitMustNameAnonymousCallers(t *testing.T) {
 			require.NoError(t, err)
 			set, err = set.WithAnonymous([]string{"guest"})
 			require.NoError(t, err)
-			command := &Request{Command: "Anonymize", Aggregate: "booking", Stream: "1"}
+			command := &Request{Command: "Anonymize", Aggregate: "booking", Stream: "1", Facts: noFacts}
 			explanation, err := set.ExplainCommand(command)
 			require.NoError(t, err)
 
@@ -48,5 +48,6 @@ func TestAnUnrestrictedForbidCoversAnonymousCallers(t *testing.T) {
 	require.NoError(t, err)
 
 	assert.True(t, set.Scope(principal.Principal{}, "rooms.read").IsNone())
-	assert.Equal(t, "b", set.Command(&Request{Command: "Anonymize", Aggregate: "booking", Stream: "1"}).Policy)
+	command := &Request{Command: "Anonymize", Aggregate: "booking", Stream: "1", Facts: noFacts}
+	assert.Equal(t, "b", set.Command(command).Policy)
 }

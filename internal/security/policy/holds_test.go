@@ -38,7 +38,7 @@ func TestHoldCoversOneStream(t *testing.T) {
 			set, err := parseWithPersonalData(t, policy)
 			require.NoError(t, err)
 			for tenant, want := range map[string]bool{"acme": false, "globex": true} {
-				request := &Request{Command: command, Tenant: tenant, Aggregate: "booking", Stream: "1"}
+				request := &Request{Command: command, Tenant: tenant, Aggregate: "booking", Stream: "1", Facts: noFacts}
 				require.Equal(t, want, set.Command(request).Allowed, "the decision in %s", tenant)
 			}
 		})
@@ -53,7 +53,13 @@ func TestPolicyForTheStreamItselfIsAHold(t *testing.T) {
 		set, err := parseWithPersonalData(t, policy)
 		require.NoError(t, err)
 		for stream, want := range map[event.StreamID]bool{"1": false, "2": true} {
-			request := &Request{Command: personal.ForgetType, Tenant: "acme", Aggregate: "booking", Stream: stream}
+			request := &Request{
+				Command:   personal.ForgetType,
+				Tenant:    "acme",
+				Aggregate: "booking",
+				Stream:    stream,
+				Facts:     noFacts,
+			}
 			require.Equal(t, want, set.Command(request).Allowed, "the erasure of %s with %s", stream, policy)
 		}
 	}

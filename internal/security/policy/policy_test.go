@@ -95,17 +95,13 @@ var (
 
 // orderRequest returns a request to send a command to an order of owner. If owner is empty, the order does not exist.
 func orderRequest(p principal.Principal, command, owner string, change ...func(*Request)) *Request {
-	r := &Request{
-		Principal:  p,
-		Command:    "order.v1." + command,
-		Stream:     "o-1",
-		Attributes: map[string]any{"status": "", "totalCents": int64(0), "currency": ""},
-	}
+	facts := aggregates.Facts{Attributes: map[string]any{"status": "", "totalCents": int64(0), "currency": ""}}
 	if owner != "" {
-		r.Exists, r.Attributes["status"] = true, "placed"
-		r.Members = aggregates.Members{"owner": {owner}}
+		facts.Attributes["status"] = "placed"
+		facts.Members = aggregates.Members{"owner": {owner}}
 	}
 
+	r := &Request{Principal: p, Command: "order.v1." + command, Stream: "o-1", Exists: owner != "", Facts: given(facts)}
 	for _, f := range change {
 		f(r)
 	}
@@ -114,7 +110,27 @@ func orderRequest(p principal.Principal, command, owner string, change ...func(*
 }
 
 func withNewOwner(owner string) func(*Request) {
-	return func(r *Request) { r.Assigned = aggregates.Members{"owner": {owner}} }
+	return func(r *Request) { setAssigned(r, aggregates.Members{"owner": {owner}}) }
+}
+
+func withAttributes(attributes map[string]any) func(*Request) {
+	return func(r *Request) {
+		facts := r.Facts()
+		facts.Attributes = attributes
+		r.Facts = given(facts)
+	}
+}
+
+func setAssigned(r *Request, assigned aggregates.Members) {
+	facts := r.Facts()
+	facts.Assigned = assigned
+	r.Facts = given(facts)
+}
+
+func noFacts() aggregates.Facts { return aggregates.Facts{} }
+
+func given(facts aggregates.Facts) func() aggregates.Facts {
+	return func() aggregates.Facts { return facts }
 }
 func backdated(r *Request) { r.Backdated = true }
 
@@ -122,7 +138,7 @@ func backdated(r *Request) { r.Backdated = true }
 func TestBuiltInCommandPermissions(t *testing.T) {
 	s := builtIn(t)
 	purchase := func(p principal.Principal) *Request {
-		return &Request{Principal: p, Command: "customer.v1.RecordPurchase", Stream: "ada"}
+		return &Request{Principal: p, Command: "customer.v1.RecordPurchase", Stream: "ada", Facts: noFacts}
 	}
 	for name, c := range map[string]struct {
 		r       *Request
@@ -204,7 +220,8 @@ func TestBuiltInCommandPermissions(t *testing.T) {
 	// An admin may send every command, an anonymous caller none.
 	for _, typ := range shoptest.Types() {
 		for _, c := range typ.Commands {
-			r := &Request{Command: c.Type, Stream: "x", Attributes: typ.Attributes(typ.Initial()), Principal: admin}
+			facts := typ.Facts("x", typ.Initial())
+			r := &Request{Command: c.Type, Stream: "x", Facts: given(facts), Principal: admin}
 			if d := s.Command(r); !d.Allowed || d.Err != nil {
 				t.Errorf("admin, %s: %+v", c.Type, d)
 			}
@@ -367,29 +384,18 @@ func TestPolicyErrorsHaveLocationAndReason(t *testing.T) {
 // A request whose command or attributes are not as declared is denied, because the policies were not checked for it.
 func TestUndeclaredRequestsAreDenied(t *testing.T) {
 	s := builtIn(t)
-	for name, r := range map[string]*Request{
-		"an unknown command": {Principal: admin, Command: "house.v1.Burn", Stream: "h-1"},
-		"a missing attribute": {
-			Principal:  admin,
-			Command:    "order.v1.PayOrder",
-			Stream:     "o-1",
-			Attributes: map[string]any{"status": "placed"},
-		},
-		"another type": {
-			Principal:  admin,
-			Command:    "order.v1.PayOrder",
-			Stream:     "o-1",
-			Attributes: map[string]any{"status": int64(1)},
-		},
-		"a type that is none": {
-			Principal:  admin,
-			Command:    "order.v1.PayOrder",
-			Stream:     "o-1",
-			Attributes: map[string]any{"status": 1},
-		},
-		"no attributes at all": {Principal: admin, Command: "order.v1.PayOrder", Stream: "o-1"},
+	if d := s.Command(&Request{Principal: admin, Command: "house.v1.Burn", Stream: "h-1"}); d.Allowed || d.Err == nil {
+		t.Errorf("an unknown command: got %+v, want a denial with an error", d)
+	}
+
+	for name, attributes := range map[string]map[string]any{
+		"a missing attribute":  {"status": "placed"},
+		"another type":         {"status": int64(1)},
+		"a type that is none":  {"status": 1},
+		"no attributes at all": nil,
 	} {
-		if d := s.Command(r); d.Allowed || d.Err == nil {
+		request := orderRequest(customer, "PayOrder", "ada", withAttributes(attributes))
+		if d := s.Command(request); d.Allowed || d.Err == nil {
 			t.Errorf("%s: got %+v, want a denial with an error", name, d)
 		}
 	}
@@ -414,9 +420,8 @@ func TestAmounts(t *testing.T) {
 			Status:   orderv1.OrderStatus_ORDER_STATUS_PAID,
 			Total:    &typev1.Money{Amount: amount, Currency: "USD"},
 		}
-		if d := s.Command(orderRequest(clerk, "ShipOrder", "ada", func(r *Request) {
-			r.Attributes = placed.Attributes(state)
-		})); d.Allowed != may || d.Err != nil {
+		request := orderRequest(clerk, "ShipOrder", "ada", withAttributes(placed.Attributes(state)))
+		if d := s.Command(request); d.Allowed != may || d.Err != nil {
 			t.Errorf("%s: got %+v, want only amounts up to 100.00 to be allowed", amount, d)
 		}
 	}

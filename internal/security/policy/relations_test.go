@@ -57,11 +57,10 @@ func when(condition string) string { return " when { " + condition + " }" }
 // parcelRequest returns a request of the user ada for a parcel with these members.
 func parcelRequest(members aggregates.Members) *Request {
 	return &Request{
-		Principal:  user("ada"),
-		Command:    "parcel.v1.Do",
-		Stream:     "p-1",
-		Attributes: map[string]any{"status": ""},
-		Members:    members,
+		Principal: user("ada"),
+		Command:   "parcel.v1.Do",
+		Stream:    "p-1",
+		Facts:     given(aggregates.Facts{Attributes: map[string]any{"status": ""}, Members: members}),
 	}
 }
 
@@ -258,7 +257,7 @@ func TestRelationsInCommands(t *testing.T) {
 			}
 
 			request := parcelRequest(c.members)
-			request.Assigned = c.assigned
+			setAssigned(request, c.assigned)
 			if got := set.Command(request); got.Allowed != c.want || got.Err != nil {
 				t.Errorf("got %+v, want Allowed to be %v, and no error", got, c.want)
 			}
@@ -290,7 +289,7 @@ func TestThePoliciesOfTheGuide(t *testing.T) {
 
 	book := parcelRequest(nil)
 	book.Command = "parcel.v1.Book"
-	book.Assigned = aggregates.Members{"customer": {"ada"}}
+	setAssigned(book, aggregates.Members{"customer": {"ada"}})
 	if got := set.Command(book); !got.Allowed {
 		t.Errorf("got %+v, want ada to be allowed to book for herself", got)
 	}

@@ -20,13 +20,10 @@ type Request struct {
 	Tenant    string
 	Aggregate string
 	Stream    event.StreamID
-	// Exists reports whether the stream has events. Attributes are the attributes of the stream's state, as returned by
-	// the aggregate's registration.
-	Exists     bool
-	Attributes map[string]any
-	// Members contains the users in the relations of the stream's state. Assigned contains the users that the command
-	// puts into relations.
-	Members, Assigned aggregates.Members
+	// Exists reports whether the stream has events.
+	Exists bool
+	// Facts is called only if a policy that reads the stream applies to the principal and the command.
+	Facts func() aggregates.Facts
 	// Backdated reports whether the command sets the effective time of its events.
 	Backdated bool
 }
@@ -70,12 +67,13 @@ func (v *Vocabulary) streamEvaluation(
 	request *Request, aggregate string, anonymousRoles []string,
 ) (*evaluation, error) {
 	declared := v.resources[aggregate]
+	facts := request.Facts()
 	attributes := cedar.RecordMap{attrExists: cedar.Boolean(request.Exists)}
 	for name, typ := range declared.attributes {
-		value, ok := valueOf(typ, request.Attributes[name])
+		value, ok := valueOf(typ, facts.Attributes[name])
 		if !ok {
 			return nil, fmt.Errorf("%w: the attribute %s of %s/%s is %T; the initial state has a %s",
-				event.ErrInvalid, name, aggregate, request.Stream, request.Attributes[name], typ)
+				event.ErrInvalid, name, aggregate, request.Stream, facts.Attributes[name], typ)
 		}
 
 		attributes[cedar.String(name)] = value
@@ -86,8 +84,8 @@ func (v *Vocabulary) streamEvaluation(
 		attrTenant:    cedar.String(request.Tenant),
 	}
 	for _, relation := range declared.relations {
-		v.setRelation(attributes, relation, request.Members[relation])
-		if users, isAssigned := request.Assigned[relation]; isAssigned {
+		v.setRelation(attributes, relation, facts.Members[relation])
+		if users, isAssigned := facts.Assigned[relation]; isAssigned {
 			v.setRelation(context, relation, users)
 		}
 	}

@@ -18,11 +18,10 @@ type statelessDecision struct {
 }
 
 // decideStateless returns the decision about a command, if no policy that reads the stream applies to its principal
-// and its type. It leaves an invalid request to the complete evaluation, which reports the mistake.
+// and its type. It leaves an unknown command to the complete evaluation, which reports the mistake.
 func (s *Set) decideStateless(r *Request) (decision Decision, ok bool) {
 	aggregate, isKnown := s.vocabulary.commands[r.Command]
-	declared := s.vocabulary.resources[aggregate]
-	if !isKnown || !hasTypes(r.Attributes, declared.attributes) {
+	if !isKnown {
 		return Decision{}, false
 	}
 
@@ -33,7 +32,7 @@ func (s *Set) decideStateless(r *Request) (decision Decision, ok bool) {
 		return cached.Decision, cached.isValid
 	}
 
-	anyStream := cedar.Entity{UID: uid(declared.typ, "")}
+	anyStream := cedar.Entity{UID: uid(s.vocabulary.resources[aggregate].typ, "")}
 	context := cedar.RecordMap{attrBackdated: cedar.Boolean(r.Backdated)}
 	eval := s.vocabulary.newEvaluation(r.Principal, s.anonymous, r.Command, anyStream, context)
 	if stateful := (&Set{policies: s.stateful}).decide(eval); !stateful.Allowed {
@@ -42,17 +41,6 @@ func (s *Set) decideStateless(r *Request) (decision Decision, ok bool) {
 
 	s.decisions.put(key, cached)
 	return cached.Decision, cached.isValid
-}
-
-// hasTypes reports whether attributes have the declared Cedar types.
-func hasTypes(attributes map[string]any, declared map[string]string) bool {
-	for name, typ := range declared {
-		if _, ok := valueOf(typ, attributes[name]); !ok {
-			return false
-		}
-	}
-
-	return true
 }
 
 // readsStream reports whether the result of a policy can depend on more than the principal, the action and

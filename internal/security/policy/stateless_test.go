@@ -42,8 +42,8 @@ func variedRequests() (requests []*Request) {
 		func(r *Request) { r.Backdated = true },
 		func(r *Request) { r.Stream = "o-2" },
 		func(r *Request) { r.Tenant = "acme" },
-		func(r *Request) { r.Attributes["totalCents"] = int64(500) },
-		func(r *Request) { r.Assigned = aggregates.Members{"owner": {"ada"}} },
+		func(r *Request) { r.Facts().Attributes["totalCents"] = int64(500) },
+		withNewOwner("ada"),
 		func(r *Request) { r.Command = "order.v1.ShipOrder" },
 	}
 	for _, sender := range []principal.Principal{clerk, user("cy", "clerk"), user("bob"), stranger, anonymous} {
@@ -66,6 +66,24 @@ func TestOnlyDecisionsByRoleAreRemembered(t *testing.T) {
 
 	_, isStateless = set.decideStateless(orderRequest(customer, "PayOrder", "ada"))
 	require.False(t, isStateless, "a customer")
+}
+
+func TestFactsAreComputedOnlyIfAPolicyReadsTheStream(t *testing.T) {
+	set := builtIn(t)
+	callsFor := func(sender principal.Principal) (calls int) {
+		request := orderRequest(sender, "PayOrder", "ada")
+		facts := request.Facts()
+		request.Facts = func() aggregates.Facts {
+			calls++
+			return facts
+		}
+
+		require.True(t, set.Command(request).Allowed)
+		return calls
+	}
+
+	require.Zero(t, callsFor(clerk), "a clerk")
+	require.Equal(t, 1, callsFor(customer), "a customer")
 }
 
 func BenchmarkCommand(b *testing.B) {

@@ -57,17 +57,19 @@ func TestVocabularyIsMadeOfTheAggregates(t *testing.T) {
 	}
 
 	r := &Request{
-		Principal:  user("u-1"),
-		Command:    "user.v1.Do",
-		Stream:     "u-1",
-		Members:    aggregates.Members{"owner": {"u-1"}},
-		Attributes: map[string]any{"locked": false, "logins": int64(2), "the mail": ""},
+		Principal: user("u-1"),
+		Command:   "user.v1.Do",
+		Stream:    "u-1",
+		Facts: given(aggregates.Facts{
+			Members:    aggregates.Members{"owner": {"u-1"}},
+			Attributes: map[string]any{"locked": false, "logins": int64(2), "the mail": ""},
+		}),
 	}
 	if d := s.Command(r); !d.Allowed {
 		t.Errorf("after 2 logins: got %+v, want it to be allowed", d)
 	}
 
-	r.Attributes["logins"] = int64(3)
+	r.Facts().Attributes["logins"] = int64(3)
 	if d := s.Command(r); d.Allowed || d.Err != nil {
 		t.Errorf("after 3 logins: got %+v, want a denial without an error", d)
 	}

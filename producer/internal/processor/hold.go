@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -41,14 +42,13 @@ func (h *commandHandler) checkHolds(cmd *wire.Command) error {
 
 		stream := result.changes[result.changeIndexes[i]].before
 		policy, isHeld := holds.FindHold(&AuthorizationRequest{
-			Principal:  principal.Principal{Kind: principal.Service, ID: personal.Service},
-			Command:    personal.ForgetType,
-			Tenant:     envelope.Tenant,
-			Aggregate:  envelope.Aggregate,
-			Stream:     envelope.Stream,
-			Exists:     stream.Version > 0,
-			Attributes: stream.typ.Attributes(stream.State),
-			Members:    stream.typ.MembersOf(envelope.Stream, stream.State),
+			Principal: principal.Principal{Kind: principal.Service, ID: personal.Service},
+			Command:   personal.ForgetType,
+			Tenant:    envelope.Tenant,
+			Aggregate: envelope.Aggregate,
+			Stream:    envelope.Stream,
+			Exists:    stream.Version > 0,
+			Facts:     func() aggregates.Facts { return stream.typ.Facts(envelope.Stream, stream.State) },
 		})
 		if isHeld {
 			return &heldError{policy: policy}

@@ -36,13 +36,11 @@ type AuthorizationRequest struct {
 	Tenant    string
 	Aggregate string
 	Stream    event.StreamID
-	// Exists reports whether the stream has events. Attributes are the attributes (see decider.Attributes) of the state
-	// that the command is decided on.
-	Exists     bool
-	Attributes map[string]any
-	// Members contains the users in each relation of that state (see decider.Relation). Assigned contains the users
-	// that the command puts into relations (see decider.Assigns).
-	Members, Assigned map[string][]string
+	// Exists reports whether the stream has events.
+	Exists bool
+	// Facts computes the facts about the command and the state that it is decided on. Their cost can grow with the
+	// state, and most decisions by role need none of them.
+	Facts func() aggregates.Facts
 	// Backdated reports whether the command specifies its own time.
 	Backdated bool
 }
@@ -392,18 +390,25 @@ func (h *commandHandler) callAuthorizer(
 	body any,
 	stream *loadedStream,
 ) (decision Decision) {
+	id := cmd.Stream
+	typ := stream.typ
+	state := stream.State
+	facts := func() aggregates.Facts {
+		facts := typ.Facts(id, state)
+		facts.Assigned = typ.Assigned(body)
+		return facts
+	}
+
 	err := usercode.Catch(func() error {
 		decision = h.auth.authorize.Authorize(&AuthorizationRequest{
-			Principal:  caller,
-			Command:    cmd.Type,
-			Tenant:     cmd.Tenant,
-			Aggregate:  cmd.Aggregate,
-			Stream:     cmd.Stream,
-			Exists:     stream.Version > 0,
-			Attributes: stream.typ.Attributes(stream.State),
-			Members:    stream.typ.MembersOf(cmd.Stream, stream.State),
-			Assigned:   stream.typ.Assigned(body),
-			Backdated:  !cmd.Time.IsZero(),
+			Principal: caller,
+			Command:   cmd.Type,
+			Tenant:    cmd.Tenant,
+			Aggregate: cmd.Aggregate,
+			Stream:    cmd.Stream,
+			Exists:    stream.Version > 0,
+			Facts:     facts,
+			Backdated: !cmd.Time.IsZero(),
 		})
 		return nil
 	})

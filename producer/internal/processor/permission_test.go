@@ -33,8 +33,14 @@ type fakeAuthorizer struct {
 func (r *fakeAuthorizer) Authorize(a *AuthorizationRequest) Decision {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.requests = append(r.requests, *a)
+	recorded := *a
+	recorded.Facts = given(a.Facts()) // the request is valid only during the call
+	r.requests = append(r.requests, recorded)
 	return r.decide(a)
+}
+
+func given(facts aggregates.Facts) func() aggregates.Facts {
+	return func() aggregates.Facts { return facts }
 }
 
 func (r *fakeAuthorizer) setDecision(may func(*AuthorizationRequest) Decision) {
@@ -240,7 +246,7 @@ func TestThePermissionCheckIsTheThirdStep(t *testing.T) {
 func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 	l := newTestEnv(t, 1)
 	r := &fakeAuthorizer{decide: func(a *AuthorizationRequest) Decision {
-		return Decision{Allowed: a.Attributes["balance"].(int64) < 5, Policy: "poor"}
+		return Decision{Allowed: a.Facts().Attributes["balance"].(int64) < 5, Policy: "poor"}
 	}}
 	p := l.publisher()
 	for _, c := range []wire.Command{command("alice", "deposit"), command("alice", "deposit")} {
@@ -275,32 +281,39 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 
 	want := []AuthorizationRequest{
 		{
-			Command:    "account.v1.deposit",
-			Aggregate:  "account",
-			Stream:     "alice",
-			Attributes: map[string]any{"balance": int64(0)},
-			Assigned:   map[string][]string{"owner": {"bea"}},
-			Backdated:  true,
+			Command:   "account.v1.deposit",
+			Aggregate: "account",
+			Stream:    "alice",
+			Facts: given(aggregates.Facts{
+				Attributes: map[string]any{"balance": int64(0)},
+				Assigned:   aggregates.Members{"owner": {"bea"}},
+			}),
+			Backdated: true,
 		},
 		{
-			Command:    "account.v1.deposit",
-			Aggregate:  "account",
-			Stream:     "alice",
-			Attributes: map[string]any{"balance": int64(5)},
-			Assigned:   map[string][]string{"owner": {"bea"}},
-			Backdated:  true,
-			Exists:     true,
+			Command:   "account.v1.deposit",
+			Aggregate: "account",
+			Stream:    "alice",
+			Facts: given(aggregates.Facts{
+				Attributes: map[string]any{"balance": int64(5)},
+				Assigned:   aggregates.Members{"owner": {"bea"}},
+			}),
+			Backdated: true,
+			Exists:    true,
 		},
 		{
-			Command:    "account.v1.deposit",
-			Aggregate:  "account",
-			Stream:     "alice",
-			Attributes: map[string]any{"balance": int64(5)},
-			Exists:     true,
+			Command:   "account.v1.deposit",
+			Aggregate: "account",
+			Stream:    "alice",
+			Facts: given(aggregates.Facts{
+				Attributes: map[string]any{"balance": int64(5)},
+			}),
+			Exists: true,
 		},
 	}
+	computeFacts := cmp.Transformer("Facts", func(f func() aggregates.Facts) aggregates.Facts { return f() })
 	for i := range want {
-		if diff := cmp.Diff(want[i], all[i]); diff != "" {
+		if diff := cmp.Diff(want[i], all[i], computeFacts); diff != "" {
 			t.Errorf("request %d: %s", i, diff)
 		}
 	}
@@ -527,7 +540,8 @@ func TestARelationThatPanicsDeniesOnlyItsStream(t *testing.T) {
 		t.Errorf("bob: got %+v, want Accepted", o)
 	}
 
-	if got := authorizer.all(); len(got) != 1 || !cmp.Equal(got[0].Members, map[string][]string{"owner": {"bob"}}) {
+	got := authorizer.all()
+	if len(got) != 1 || !cmp.Equal(got[0].Facts().Members, aggregates.Members{"owner": {"bob"}}) {
 		t.Errorf("got the requests %+v, want one, with the owner bob", got)
 	}
 }

@@ -79,14 +79,13 @@ func (s *Service) CanSendTo(
 	// If a function of the aggregate panics, the processor denies the command, too.
 	decision, _ := usercode.CatchResult(func() (policy.Decision, error) {
 		return s.cfg.Access.Command(&policy.Request{
-			Principal:  caller,
-			Command:    command.Type,
-			Tenant:     tenant,
-			Aggregate:  stream.Type.Name,
-			Stream:     stream.ID,
-			Exists:     true,
-			Attributes: stream.Type.Attributes(state),
-			Members:    stream.Type.MembersOf(stream.ID, state),
+			Principal: caller,
+			Command:   command.Type,
+			Tenant:    tenant,
+			Aggregate: stream.Type.Name,
+			Stream:    stream.ID,
+			Exists:    true,
+			Facts:     func() aggregates.Facts { return stream.Type.Facts(stream.ID, state) },
 		}), nil
 	})
 	return decision.Allowed
@@ -96,14 +95,13 @@ func (s *Service) CanSendTo(
 // processor, the policies are asked about the sender of ordinary erasures.
 func (s *Service) IsHeld(tenant string, stream reads.Stream, state any) bool {
 	return s.HasPolicies() && s.cfg.Access.Command(&policy.Request{
-		Principal:  principal.Principal{Kind: principal.Service, ID: personal.Service},
-		Command:    personal.ForgetType,
-		Tenant:     tenant,
-		Aggregate:  stream.Type.Name,
-		Stream:     stream.ID,
-		Exists:     true,
-		Attributes: stream.Type.Attributes(state),
-		Members:    stream.Type.MembersOf(stream.ID, state),
+		Principal: principal.Principal{Kind: principal.Service, ID: personal.Service},
+		Command:   personal.ForgetType,
+		Tenant:    tenant,
+		Aggregate: stream.Type.Name,
+		Stream:    stream.ID,
+		Exists:    true,
+		Facts:     func() aggregates.Facts { return stream.Type.Facts(stream.ID, state) },
 	}).IsForbidden()
 }
 
