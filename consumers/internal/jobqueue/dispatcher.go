@@ -210,7 +210,7 @@ func (d *Dispatcher) poll(ctx context.Context) error {
 	var databaseTime time.Time
 	shard := d.cfg.Shard
 	err := d.queue.db.QueryRow(ctx, shardStatus+`, clock_timestamp(),
-		EXISTS (SELECT FROM {meta}.job_queue j WHERE `+inShard+` AND `+isUnfinished+`),
+		EXISTS (SELECT FROM {meta}.job_counts j WHERE `+inShard+` AND `+countsUnfinished+`),
 		coalesce((SELECT min(due_at) FROM {meta}.job_queue WHERE shard = $1 AND is_next AND NOT throttled) <= $3, false)`,
 		shard.name, shard.consumer, now).Scan(&applied, &d.hasFailingKeys, &databaseTime, &hasJobs, &hasDue)
 	if err != nil {

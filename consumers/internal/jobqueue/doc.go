@@ -11,6 +11,7 @@
 //   - Every transaction that changes jobs holds the advisory lock of their shard. An owner locks its progress first.
 //   - Only the first waiting job of an order key has is_next, and only such a job is attempted. An event does not have
 //     is_next while an earlier event of its stream is dead. A dead record holds nothing back.
+//   - Triggers maintain is_blocked, which marks the events behind a dead event, and the table job_counts.
 //   - A job is throttled only while its retry key is failing (keys.go). The search for due jobs need not read it then.
 //   - No call starts while the table lacks an operation whose author has got a response.
 //   - A dropped job is never deleted, so its input never gets another job.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
 
@@ -32,14 +33,25 @@ func (s Shard) Summary(ctx context.Context, db pg.DB) (Summary, error) {
 	return summarize(ctx, WithIndexScans(db), inShard, s.name, s.consumer)
 }
 
+// selectSummary reads no more than the first job of each shard and state. A blocked job is never the first one, because
+// it follows a dead job. Its placeholder is a condition on the consumer and the shard. OFFSET keeps that condition from
+// selecting another index than that of the running jobs.
+const selectSummary = `SELECT coalesce(sum(jobs) FILTER (WHERE state = 'waiting'), 0),
+		coalesce(sum(jobs) FILTER (WHERE state = 'blocked'), 0), coalesce(sum(jobs) FILTER (WHERE state = 'dead'), 0),
+		coalesce(min((SELECT "offset" FROM {meta}.job_queue
+			WHERE consumer = j.consumer AND state = j.state AND shard = j.shard ORDER BY "offset" LIMIT 1)), 0),
+		EXISTS (SELECT FROM (SELECT consumer, shard, state FROM {meta}.job_queue WHERE running_until > now() OFFSET 0) j
+			WHERE %[1]s AND ` + isUnfinished + `)
+	FROM {meta}.job_counts j WHERE %[1]s AND ` + countsUnfinished
+
+// countsUnfinished is true for a row j of job_counts that counts unfinished jobs.
+const countsUnfinished = `j.state <> 'dropped' AND j.jobs > 0`
+
 func summarize(ctx context.Context, db pg.DB, condition string, args ...any) (s Summary, _ error) {
 	var statements pgx.Batch
-	query := statements.Queue(db.SQL(`SELECT count(*), count(*) FILTER (WHERE `+isBlocked+`),
-			count(*) FILTER (WHERE state = 'dead'), coalesce(min("offset"), 0), coalesce(max(running_until) > now(), false)
-		FROM {meta}.job_queue j WHERE `+isUnfinished+` AND `+condition), args...)
+	query := statements.Queue(db.SQL(fmt.Sprintf(selectSummary, condition)), args...)
 	query.QueryRow(func(row pgx.Row) error { return row.Scan(&s.Waiting, &s.Blocked, &s.Dead, &s.First, &s.HasCalls) })
 	err := Send(ctx, db, &statements)
-	s.Waiting -= s.Blocked + s.Dead
 	return s, unavailable("count the jobs", err)
 }
 

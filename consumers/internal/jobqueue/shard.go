@@ -30,17 +30,13 @@ func TopicShard(names pg.Names, consumer string) Shard {
 
 // These are conditions on a job j. inShard needs the shard's name in $1, and its consumer in $2.
 const (
-	inShard = `j.shard = $1 AND j.consumer = $2`
-	// followsDead is true for an event behind a dead event of its stream.
-	followsDead = `(j.source = 'events' AND coalesce(j.position >
-		(SELECT min(d.position) FROM {meta}.job_queue d WHERE d.order_key = j.order_key AND d.state = 'dead'), false))`
-	isBlocked    = `(j.state = 'waiting' AND NOT j.is_next AND ` + followsDead + `)`
+	inShard      = `j.shard = $1 AND j.consumer = $2`
 	isUnfinished = `j.state IN ('waiting', 'dead')`
 
 	// IsWaiting is true for a job that is attempted without an operator.
-	IsWaiting = `(j.state = 'waiting' AND NOT ` + isBlocked + `)`
+	IsWaiting = `(j.state = 'waiting' AND NOT j.is_blocked)`
 
-	shownState = `CASE WHEN ` + isBlocked + ` THEN 'blocked' ELSE j.state END`
+	shownState = `CASE WHEN j.is_blocked THEN 'blocked' ELSE j.state END`
 )
 
 func (s Shard) queue(statements *pgx.Batch, sql string, args ...any) *pgx.QueuedQuery {
@@ -106,7 +102,7 @@ func promote(orderKeys string) string {
 				SELECT id, is_next FROM {meta}.job_queue o WHERE o.order_key = given.order_key AND o.state = 'waiting'
 				ORDER BY o.position LIMIT 1
 			) first WHERE NOT first.is_next
-		)) AND NOT ` + followsDead
+		)) AND NOT is_blocked`
 }
 
 // demote returns the statement that clears is_next for the jobs that now follow another waiting job.
