@@ -127,7 +127,7 @@ func fetchAllJobs(env *subcommand.Env, api subcommand.Client, query url.Values) 
 		}
 
 		if page.Total > jobs.MaxLimit {
-			steps.Show("listing", int64(len(items)), int64(page.Total))
+			steps.Show("listing", int64(len(items)), int64(max(page.Total, len(items))))
 		}
 		if page.Cursor == "" {
 			return jobs.Page{Items: items, Total: len(items), Groups: counter.Page().Groups}, nil

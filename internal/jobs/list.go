@@ -1,12 +1,9 @@
 package jobs
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/base64"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -31,7 +28,7 @@ type ListRequest struct {
 // Page is a part of the selected jobs, which are ordered by consumer, stream and offset.
 type Page struct {
 	Items  []Job   `json:"items" nullable:"false"`
-	Total  int     `json:"total" doc:"Number of selected jobs on all pages."`
+	Total  int     `json:"total" doc:"Number of selected jobs on all pages, when the first page was read."`
 	Groups []Group `json:"groups,omitempty" doc:"The 100 largest groups of these jobs. Only the first page has them."`
 	Cursor string  `json:"cursor,omitempty" doc:"Absent on the last page."`
 }
@@ -45,19 +42,21 @@ type Group struct {
 	Oldest   time.Time `json:"oldest"`
 }
 
-// Pager builds a Page from jobs that arrive in any order. It keeps at most two pages of jobs in memory.
+// Pager builds a Page from jobs that arrive in any order. It keeps at most two pages of jobs in memory. The first page
+// needs all selected jobs, because it counts them. A later page needs only those that fill it (see After and IsFull).
 type Pager struct {
 	limit int
-	after string
-	items []sortedJob
-	// total counts all jobs, and remaining those after the cursor.
-	total, remaining int
-	groups           map[groupKey]*Group
+	// cursor is zero for the first page.
+	cursor cursor
+	items  []placedJob
+	// remaining counts the jobs after the cursor.
+	remaining int
+	groups    map[groupKey]*Group
 }
 
-type sortedJob struct {
-	key string
-	job *Job
+type placedJob struct {
+	place Place
+	job   *Job
 }
 
 type groupKey struct {
@@ -71,28 +70,31 @@ func NewPager(request ListRequest) (*Pager, error) {
 		return nil, fmt.Errorf("%w: the limit must be from 1 to %d", event.ErrInvalid, MaxLimit)
 	}
 
-	after, err := base64.RawURLEncoding.DecodeString(request.Cursor)
-	if err != nil || (len(after) > 0 && !bytes.Contains(after, []byte{0})) {
-		return nil, fmt.Errorf("%w: the cursor is not that of a page of jobs", event.ErrInvalid)
+	after, err := parseCursor(request.Cursor)
+	if err != nil {
+		return nil, err
 	}
 
-	return &Pager{limit: cmp.Or(request.Limit, DefaultLimit), after: string(after), groups: map[groupKey]*Group{}}, nil
+	return &Pager{limit: cmp.Or(request.Limit, DefaultLimit), cursor: after, groups: map[groupKey]*Group{}}, nil
 }
+
+// After returns the place of the previous page's last job. isLater is false for the first page.
+func (p *Pager) After() (last Place, isLater bool) { return p.cursor.last, p.cursor.total > 0 }
+
+// IsFull reports whether the jobs that follow those that have been added cannot change the items and the cursor.
+func (p *Pager) IsFull() bool { return p.remaining > p.limit }
 
 // Add adds a selected job.
 func (p *Pager) Add(job Job) {
-	p.total++
-	if p.after == "" {
+	place := job.Place()
+	if last, isLater := p.After(); !isLater {
 		p.addToGroup(job)
-	}
-
-	key := fmt.Sprintf("%s\x00%s\x00%019d\x00%s", job.Consumer, job.StreamName(), job.Offset, job.ID)
-	if key <= p.after {
+	} else if place.compare(last) <= 0 {
 		return
 	}
 
 	p.remaining++
-	p.items = append(p.items, sortedJob{key: key, job: &job})
+	p.items = append(p.items, placedJob{place: place, job: &job})
 	if len(p.items) == 2*p.limit {
 		p.keepFirstPage()
 	}
@@ -113,20 +115,20 @@ func (p *Pager) addToGroup(job Job) {
 }
 
 func (p *Pager) keepFirstPage() {
-	slices.SortFunc(p.items, func(a, b sortedJob) int { return strings.Compare(a.key, b.key) })
+	slices.SortFunc(p.items, func(a, b placedJob) int { return a.place.compare(b.place) })
 	p.items = p.items[:min(len(p.items), p.limit)]
 }
 
 // Page returns the result, after all jobs have been added.
 func (p *Pager) Page() Page {
 	p.keepFirstPage()
-	page := Page{Items: []Job{}, Total: p.total}
+	page := Page{Items: []Job{}, Total: cmp.Or(p.cursor.total, p.remaining)}
 	for _, item := range p.items {
 		page.Items = append(page.Items, *item.job)
 	}
 
-	if p.remaining > p.limit {
-		page.Cursor = base64.RawURLEncoding.EncodeToString([]byte(p.items[p.limit-1].key))
+	if p.IsFull() {
+		page.Cursor = cursor{last: p.items[p.limit-1].place, total: page.Total}.String()
 	}
 
 	for _, group := range p.groups {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,19 @@ func (a *Admin) sourceOf(consumer Consumer) JobSource {
 // EachJob calls visit for the jobs that a filter selects, in any order. It includes removed consumers. The error wraps
 // event.ErrNotFound if the filter names an unknown consumer.
 func (a *Admin) EachJob(ctx context.Context, filter jobs.Filter, visit func(jobs.Job)) error {
+	return a.selectJobs(ctx, filter, visit, func(consumer Consumer, offer func(jobs.Job)) error {
+		return a.sourceOf(consumer).EachJob(ctx, filter, offer)
+	})
+}
+
+// selectJobs calls read for the consumers that can have jobs, in the order of their names. Of the jobs that read
+// offers, it passes the selected ones to visit.
+func (a *Admin) selectJobs(
+	ctx context.Context,
+	filter jobs.Filter,
+	visit func(jobs.Job),
+	read func(consumer Consumer, offer func(jobs.Job)) error,
+) error {
 	if err := filter.Check(); err != nil {
 		return err
 	}
@@ -61,14 +75,14 @@ func (a *Admin) EachJob(ctx context.Context, filter jobs.Filter, visit func(jobs
 	}
 
 	matches := filter.Matcher()
+	slices.SortFunc(consumers, func(a, b Consumer) int { return cmp.Compare(a.Name(), b.Name()) })
 	for _, consumer := range consumers {
-		source := a.sourceOf(consumer)
-		if source == nil {
+		if a.sourceOf(consumer) == nil {
 			continue
 		}
 
 		_, isPaused := state.Pauses[consumer.Name()]
-		err := source.EachJob(ctx, filter, func(job jobs.Job) {
+		err := read(consumer, func(job jobs.Job) {
 			job.Paused = isPaused
 			if job.State == jobs.Dropped {
 				job.Drop = ledger.DropOf(job.ID)
@@ -92,7 +106,18 @@ func (a *Admin) Jobs(ctx context.Context, request jobs.ListRequest) (jobs.Page, 
 		return jobs.Page{}, err
 	}
 
-	if err := a.EachJob(ctx, request.Filter, pager.Add); err != nil {
+	after, isLater := pager.After()
+	err = a.selectJobs(ctx, request.Filter, pager.Add, func(consumer Consumer, offer func(jobs.Job)) error {
+		switch {
+		case isLater && (consumer.Name() < after.Consumer || pager.IsFull()):
+			return nil
+		case isLater && isQueued(consumer):
+			return a.Queue.Of(consumer.Name()).EachJobAfter(ctx, request.Filter, after, offer, pager.IsFull)
+		}
+
+		return a.sourceOf(consumer).EachJob(ctx, request.Filter, offer)
+	})
+	if err != nil {
 		return jobs.Page{}, err
 	}
 
