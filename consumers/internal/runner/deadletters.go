@@ -13,6 +13,8 @@ type deadLetterIndex struct {
 	byStream map[event.StreamKey]*streamLetters
 	// blockedStreams is the number of streams with dead letters that are not dropped.
 	blockedStreams int
+	// loaded is the number of dead letters at the last call of load.
+	loaded int
 }
 
 // streamLetters contains the dead letters of one stream.
@@ -25,7 +27,7 @@ type streamLetters struct {
 
 // load replaces the contents of the index.
 func (d *deadLetterIndex) load(letters []readmodel.DeadLetter) {
-	*d = deadLetterIndex{}
+	*d = deadLetterIndex{loaded: len(letters)}
 	for _, letter := range letters {
 		d.add(letter)
 	}

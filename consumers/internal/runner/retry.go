@@ -17,6 +17,9 @@ import (
 const (
 	// maxRetriesPerBatch is the maximum number of dead letters that are retried in one batch.
 	maxRetriesPerBatch = 500
+	// lettersPerPollInterval limits the cost of polls, each of which reads all dead letters of a partition. With ten
+	// times this number, there is a poll in every tenth interval.
+	lettersPerPollInterval = 5000
 	// retryReadTimeout limits the time for reading these dead letters and their records.
 	retryReadTimeout = time.Minute
 )
@@ -106,7 +109,12 @@ func (w *worker) retryReadContext() (context.Context, context.CancelFunc) {
 // isPollDue reports whether the worker must read its dead letters from the store again.
 func (w *worker) isPollDue() bool {
 	mayChange := w.deadLetters.blockedStreams > 0 || w.backlog().MayChange
-	return mayChange && time.Since(w.deadLettersRead) >= w.runner.cfg.DeadLetterPollInterval
+	interval := w.runner.cfg.DeadLetterPollInterval
+	if w.state.deadLetterMode == modePolling { // a retry that is in progress must notice a drop soon
+		interval *= time.Duration(max(1, w.deadLetters.loaded/lettersPerPollInterval))
+	}
+
+	return mayChange && time.Since(w.deadLettersRead) >= interval
 }
 
 // requestPoll ends the current poll interval.
