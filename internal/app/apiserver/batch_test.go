@@ -113,6 +113,50 @@ func TestBatch(t *testing.T) {
 	}
 }
 
+func TestALargeBatchKeepsOnlyTheLastStateOfEachStream(t *testing.T) {
+	const limit, notes = 32 << 10, 40
+	lines := []string{`{"aggregate":"order","id":"o1","command":"place","data":` + placeBody + `}`}
+	for range notes {
+		lines = append(lines,
+			`{"aggregate":"order","id":"o1","command":"annotate","data":{"text":"`+strings.Repeat("x", 200)+`"}}`)
+	}
+
+	lines = append(lines,
+		`{"aggregate":"order","id":"o1","command":"ship"}`, // rejected
+		`{"aggregate":"order","id":"o1","command":"pay"}`,
+		`{"aggregate":"order","id":"o2","command":"place","data":`+placeBody+`}`,
+		`{"aggregate":"order","id":"o1","command":"fly"}`)
+	type response struct {
+		Status       int
+		State        *struct{ Version int }
+		StateOmitted bool
+	}
+	send := func(prefer string) (responses []response, size int) {
+		f := newFixture(t, func(c *setup) { c.MaxBody, c.MaxBatchBody = limit, limit })
+		body := f.do(http.MethodPost, "/v1/commands", strings.Join(lines, "\n"), "Content-Type", ndjson,
+			"Prefer", prefer).want(200).body
+		for line := range strings.Lines(body) {
+			responses = append(responses, decode[response](t, line))
+		}
+
+		return responses, len(body)
+	}
+
+	responses, size := send("return=representation")
+	assert.Less(t, size, 2*limit)
+	assert.Equal(t, response{Status: 200, State: &struct{ Version int }{2}}, responses[1], "within the limit")
+	assert.Equal(t, []response{
+		{Status: 200, StateOmitted: true},
+		{Status: 409, StateOmitted: true},
+		{Status: 200, State: &struct{ Version int }{notes + 2}},
+		{Status: 200, State: &struct{ Version int }{1}},
+		{Status: 404},
+	}, responses[notes:])
+
+	responses, _ = send("return=minimal")
+	assert.Equal(t, response{Status: 200}, responses[notes], "the caller has not requested the state")
+}
+
 func TestBatchWaitsAndFails(t *testing.T) {
 	f := newFixture(t)
 	f.models["orders_search"].err = query.ErrBehind

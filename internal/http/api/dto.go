@@ -97,6 +97,8 @@ type Accepted struct {
 	Sent       *Sent           `json:"sent,omitempty" doc:"The command itself, if the request has content=true."`
 	Behind     []string        `json:"behind,omitempty" doc:"The read models in Cqrs-Wait-For that did not apply the command in time." enum:"sql,search,history"`
 	Status     int             `json:"status,omitempty" doc:"The HTTP status code; only in responses to batches."`
+
+	StateOmitted bool `json:"stateOmitted,omitempty" doc:"True if the state is null because the states of a batch exceed 16 MiB. The last line of each stream still has its state."`
 }
 
 // Sent is a command as its sender published it.

@@ -32,6 +32,8 @@ type Problem struct {
 	Version   *int64          `json:"version,omitempty" doc:"Version of the aggregate when the command was decided. It is 0 if the aggregate does not exist, and absent if the caller may not read the aggregate."`
 	State     json.RawMessage `json:"state,omitempty" doc:"State of the aggregate when the command was decided. It is null if the aggregate does not exist, if the caller may not read the aggregate, and with Prefer: return=minimal. A large state is read from the history, as for an accepted command."`
 
+	StateOmitted bool `json:"stateOmitted,omitempty" doc:"True if the state is null because the states of a batch exceed 16 MiB. The last line of each stream still has its state."`
+
 	EarlierAttempts string `json:"earlierAttempts,omitempty" enum:"unknown" doc:"They may have succeeded; keep the key."`
 
 	Streams  []StreamState `json:"streams,omitempty" doc:"The unchanged states of the other streams of a rejected transaction; only with Prefer: return=all-states. Streams that the caller may not read are omitted."`

@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -38,11 +36,13 @@ var singleCommandHeaders = []struct{ header, field string }{
 type result struct {
 	outcome wire.Outcome
 	err     error
+	// omitsStates is true if the states are beyond the limit of the batch.
+	omitsStates bool
 }
 
 // SendBatch is POST /v1/commands. The lines are published in order, without waiting for each other, and the response
 // lists their results in the same order. A line that cannot be read gets a problem. The other lines are still
-// published.
+// published. When the states have reached Config.MaxBatchBody, only the last line of each stream has one.
 func (h *Handler) SendBatch(call *api.Call) error {
 	for _, refused := range singleCommandHeaders {
 		if call.Request.Header.Get(refused.header) != "" {
@@ -89,9 +89,8 @@ func (h *Handler) SendBatch(call *api.Call) error {
 
 	submissions := make([]submission, len(lines))
 	results := make([]chan result, len(lines))
-	// A result stays in memory until all earlier lines have been written, so the total size of the states is limited.
-	// The states beyond the limit are read from the history, one at a time.
-	var totalStateBytes atomic.Int64
+	states := newBatchStates(h.cfg.MaxBatchBody)
+	lastLines := map[event.Address]int{} // the last line that was published to each stream
 	for i, line := range lines {
 		done := make(chan result, 1)
 		results[i] = done
@@ -103,22 +102,31 @@ func (h *Handler) SendBatch(call *api.Call) error {
 		}
 
 		onOutcome := func(outcome wire.Outcome, err error) {
-			if totalStateBytes.Add(stateBytes(outcome)) > h.cfg.MaxBatchBody {
-				outcome = withoutStates(outcome)
-			}
-
-			done <- result{outcome: outcome, err: err}
+			outcome, isReduced := states.receive(i, outcome)
+			done <- result{outcome: outcome, err: err, omitsStates: isReduced}
 		}
 		err = h.cfg.Commands.Enqueue(ctx, sub.command, sub.aggregate.Name, sub.contentType, sub.body, onOutcome)
 		if err != nil {
 			done <- result{err: err}
+			continue
 		}
+
+		lastLines[sub.command.Address()] = i
 	}
 
 	call.Writer.Header().Set("Content-Type", "application/x-ndjson")
 	call.Writer.Header().Set("Cache-Control", "no-store")
+	var written int64
 	for i, sub := range submissions {
-		line := h.responseLine(ctx, renderCtx, call, sub, <-results[i], waitFor)
+		lineResult := <-results[i]
+		if lastLines[sub.command.Address()] == i {
+			lineResult.outcome, lineResult.omitsStates = states.complete(i, lineResult.outcome), false
+		} else if written >= h.cfg.MaxBatchBody { // JSON is larger, and some states come from the history
+			lineResult.omitsStates = true
+		}
+
+		line := h.responseLine(ctx, renderCtx, call, sub, lineResult, waitFor)
+		written += int64(len(line))
 		if _, err := call.Writer.Write(line); err != nil {
 			return nil // the caller has disconnected; the published commands are still decided
 		}
@@ -134,26 +142,6 @@ func (h *Handler) SendBatch(call *api.Call) error {
 // renderGracePeriod is how long a batch may still read from the history after its wait has ended. One late line can use
 // up the whole wait, and the later lines still need their states.
 const renderGracePeriod = 5 * time.Second
-
-// stateBytes returns the total size of the states in an outcome.
-func stateBytes(o wire.Outcome) int64 {
-	n := len(o.State)
-	for _, s := range o.Streams {
-		n += len(s.State)
-	}
-
-	return int64(n)
-}
-
-// withoutStates returns a copy of an outcome from which all states have been removed.
-func withoutStates(o wire.Outcome) wire.Outcome {
-	o.State, o.Streams = nil, slices.Clone(o.Streams)
-	for i := range o.Streams {
-		o.Streams[i].State = nil
-	}
-
-	return o
-}
 
 // responseLine renders the result of one line of a batch. waitCtx limits the wait for the read models in waitFor, and
 // renderCtx limits the lookups in the history.
@@ -171,13 +159,20 @@ func (h *Handler) responseLine(
 		return h.problemLine(call, sub, commandProblem(sub.command.ID, lineResult.err))
 	}
 
+	isOmitted := lineResult.omitsStates && sub.command.ReturnState
+	if isOmitted {
+		sub.command.ReturnState, sub.command.AllStates = false, false
+	}
+
 	resp := h.buildResponse(renderCtx, sub, lineResult.outcome)
 	if resp.accepted == nil {
+		resp.problem.StateOmitted = isOmitted && resp.problem.State != nil
 		return h.problemLine(call, sub, resp.problem)
 	}
 
 	resp.accepted.Behind = h.waitForModels(waitCtx, waitFor, lineResult.outcome)
 	resp.accepted.Status = http.StatusOK
+	resp.accepted.StateOmitted = isOmitted
 	line, err := api.Encode(resp.accepted)
 	if err != nil {
 		return h.problemLine(call, sub, err)
