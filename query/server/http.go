@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/query/internal/httpapi"
 )
 
@@ -71,7 +72,9 @@ func configuredRoutes(cfg HTTPConfig, service *Service, queries *httpapi.Handler
 			Method: http.MethodGet,
 			Path:   path + "/{id}",
 			Live:   true,
-			Handle: func(call *api.Call) error { return queries.GetRow(call, list) },
+			Handle: httpapi.OfOneStream(
+				func(*api.Call) *readstore.StreamWatcher { return list.Watcher },
+				func(call *api.Call) error { return queries.GetRow(call, list) }),
 		}
 		if list.Public {
 			rows = rows.AsPublic(list.Type.Tenanted)
@@ -134,14 +137,14 @@ func historyRoutes(queries *httpapi.Handler) (routes documents.Operations) {
 		Path:   "/v1/{aggregates}/{id}/events",
 		Query:  httpapi.EventParams,
 		Live:   true,
-		Handle: queries.ListEvents,
+		Handle: httpapi.OfOneStream(queries.EventWatcher, queries.ListEvents),
 	})
 	routes.Add(documents.DescribeState, api.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/state",
 		Query:  httpapi.StateParams,
 		Live:   true,
-		Handle: queries.GetState,
+		Handle: httpapi.OfOneStream(queries.EventWatcher, queries.GetState),
 	})
 	routes.Add(documents.DescribePreview, api.Route{
 		Method: http.MethodGet,

@@ -50,13 +50,18 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 		sources.Access = c.Policies
 	}
 
+	sources.EventWatchers = map[string]*readstore.StreamWatcher{}
+	for _, typ := range c.Aggregates {
+		sources.EventWatchers[typ.Name] = waiter.WatchEvents(typ)
+	}
+
 	for _, model := range c.Models {
 		sources.Progress[model.Name] = waiter.Of(model)
 	}
 
 	for _, list := range c.Lists {
 		states := c.statesOf(list)
-		sources.Lists = append(sources.Lists, List{List: list, States: states})
+		sources.Lists = append(sources.Lists, List{List: list, States: states, Watcher: waiter.WatchRows(list)})
 		sources.Progress[states.SearchModel().Name] = states.SearchProgress(waiter)
 	}
 

@@ -23,6 +23,7 @@ import (
 
 // A live query runs the handler of the ordinary query, so the same policies and the same tenant apply. It runs again
 // when its read model has advanced, and its response is sent if it differs from the previous response (docs/adr/0025).
+// A query of one stream runs again only when that stream has changed.
 // Nothing is queued, so a slow client or a busy server skips results. Package sse manages the connection and the
 // authentication.
 
@@ -45,12 +46,33 @@ type liveQuery struct {
 	w        http.ResponseWriter
 	// model is the read model that the query reads. WaitForTurn sets it.
 	model readstore.Model
+	// stream is nil unless the result depends on only one stream. OfOneStream sets it.
+	stream *readstore.StreamWatch
 	// endTurn releases the run's turn (see service.Turns). It is nil unless the current run holds a turn.
 	endTurn func()
 	// lastHash is the hash of the last message, or nil before the first message.
 	lastHash *[sha256.Size]byte
 	// lastWrite is when the last message or heartbeat was written.
 	lastWrite time.Time
+}
+
+// OfOneStream marks a handler whose result depends on only the stream in its path, as a watcher sees that stream.
+func OfOneStream(
+	watcherOf func(*api.Call) *readstore.StreamWatcher, handle func(*api.Call) error,
+) func(*api.Call) error {
+	return func(call *api.Call) error {
+		err := handle(call)
+		if live, isLive := call.Live.(*liveQuery); isLive && err == nil && live.stream == nil {
+			live.stream, err = watcherOf(call).Watch(call.Request.Context(), call.Stream)
+		}
+
+		return err
+	}
+}
+
+// EventWatcher returns the watcher for the events of the aggregate type in a call's path.
+func (h *Handler) EventWatcher(call *api.Call) *readstore.StreamWatcher {
+	return h.service.EventWatcher(call.Aggregate.Name)
 }
 
 // ServeLive responds with a stream of server-sent events. If the first run fails, the request fails. unauthenticated is
@@ -107,6 +129,12 @@ func (h *Handler) ServeLive(
 // serve sends the first result, and then each changed result until the stream ends. It returns only the error of the
 // first run. A later error is sent as an event, because the response has already begun.
 func (q *liveQuery) serve(ctx context.Context) error {
+	defer func() {
+		if q.stream != nil {
+			q.stream.Close()
+		}
+	}()
+
 	result, err := q.run(ctx, q.request.Request.Header.Values("Cqrs-After")...)
 	if err != nil {
 		return err
@@ -139,6 +167,12 @@ func (q *liveQuery) serve(ctx context.Context) error {
 // rerun runs the query again. moved is closed when the result may be out of date. It is nil if the result may already
 // be out of date.
 func (q *liveQuery) rerun(ctx context.Context) (result *httpserver.ResponseBuffer, moved <-chan struct{}, err error) {
+	if q.stream != nil {
+		moved = q.stream.Changed()
+		result, err = q.run(ctx)
+		return result, moved, err
+	}
+
 	positions, moved := q.handler.service.Watch(readstore.Model{
 		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
 		Aggregates: q.model.Aggregates,

@@ -25,6 +25,8 @@ import (
 type List struct {
 	*listing.List
 	States reads.States
+	// Watcher reports the changes of single rows. Only live queries need it.
+	Watcher *readstore.StreamWatcher
 }
 
 // FindList returns the list of an aggregate type, or event.ErrConfig if the type has none.

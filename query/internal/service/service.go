@@ -52,6 +52,8 @@ type Config struct {
 	// Watch returns the current positions of a read model, and a channel that is closed when the read model advances,
 	// as readstore.Waiter.Watch does. If it is nil, there are no live queries.
 	Watch func(readstore.Model) (at []event.Position, moved <-chan struct{})
+	// EventWatchers report the new events of single streams, by aggregate type. Only live queries need them.
+	EventWatchers map[string]*readstore.StreamWatcher
 	// LiveRuns limits how many live queries run again concurrently, so that PostgreSQL connections remain for other
 	// requests. The minimum is 1.
 	LiveRuns int
