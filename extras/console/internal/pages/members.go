@@ -3,7 +3,6 @@ package pages
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 )
 
 // member is a member of a JSON object.
@@ -32,17 +31,6 @@ func membersOf(value json.RawMessage) (members []member, isObject bool) {
 	}
 
 	return members, true
-}
-
-// objectOf is the inverse of membersOf.
-func objectOf(members []member) json.RawMessage {
-	parts := make([][]byte, len(members))
-	for i, m := range members {
-		name, _ := json.Marshal(m.Name) // a string can always be encoded
-		parts[i] = slices.Concat(name, []byte(":"), m.Value)
-	}
-
-	return slices.Concat([]byte("{"), bytes.Join(parts, []byte(",")), []byte("}"))
 }
 
 // itemsOf returns the items of a JSON array. For any other value, including null, isArray is false.

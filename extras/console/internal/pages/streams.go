@@ -57,13 +57,6 @@ type stateAt struct {
 	State      json.RawMessage
 }
 
-// Status returns the state's "status" field, or "" if there is none.
-func (s *stateAt) Status() string {
-	var state struct{ Status string }
-	_ = json.Unmarshal(s.State, &state) // a state need not have a status
-	return state.Status
-}
-
 // streamData is the data of a stream's page.
 type streamData struct {
 	Aggregate *aggregate
@@ -224,7 +217,6 @@ func (c *call) stream() error {
 		return err
 	}
 
-	latest.State = agg.stateWithZeros(latest.State)
 	data.Latest = latest.Version
 	data.LatestAt = latest.RecordedAt
 	data.Stale = header.Get("Cqrs-Stale")
@@ -421,7 +413,7 @@ const maxStatusLookback = 10
 
 // summarize finds the event that gave the stream its current status.
 func (c *call) summarize(data *streamData, path string, latest stateAt) error {
-	data.Now.Status = latest.Status()
+	data.Now.Status = data.Aggregate.statusOf(latest.State)
 	firstVersion := latest.Version
 	for ; data.Now.Status != "" && firstVersion > 1; firstVersion-- {
 		data.Now.Longer = latest.Version-firstVersion == maxStatusLookback
@@ -434,8 +426,7 @@ func (c *call) summarize(data *streamData, path string, latest stateAt) error {
 			return err
 		}
 
-		previous.State = data.Aggregate.stateWithZeros(previous.State)
-		if previous.Status() != data.Now.Status {
+		if data.Aggregate.statusOf(previous.State) != data.Now.Status {
 			break
 		}
 	}
@@ -463,9 +454,8 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 		return err
 	}
 
-	state = agg.stateWithZeros(state)
-	data.State = plainLines(parseTree(state))
-	data.Now.Status = (&stateAt{State: state}).Status()
+	data.State = plainLines(parseTree(agg.stateWithZeros(state)))
+	data.Now.Status = agg.statusOf(state)
 	const refreshSeconds = 5
 	return c.render("stream", page{Title: agg.Name + "/" + id, Active: agg.Plural, Live: refreshSeconds, Data: data})
 }

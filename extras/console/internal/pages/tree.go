@@ -1,13 +1,13 @@
 package pages
 
 import (
-	"bytes"
-	"encoding/json"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -27,68 +27,45 @@ type node struct {
 
 // parseTree parses JSON. It returns nil for null and for invalid JSON.
 func parseTree(text []byte) *node {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	n, err := parseNode(d)
-	if err != nil || n.Text == "null" {
+	value := gjson.ParseBytes(text)
+	if value.Type == gjson.Null || !gjson.ValidBytes(text) {
 		return nil
 	}
 
-	return n
+	return nodeOf(value)
 }
 
-// parseNode reads the next JSON value, including all values nested in it.
-func parseNode(decoder *json.Decoder) (*node, error) {
-	token, err := decoder.Token()
-	if err != nil {
-		return nil, err
-	}
-
+// nodeOf converts a JSON value, including all values nested in it.
+func nodeOf(value gjson.Result) *node {
 	result := &node{}
-	switch token := token.(type) {
-	case json.Delim:
-		result.list = token == '['
-		for decoder.More() {
-			key := ""
-			if !result.list {
-				keyToken, err := decoder.Token()
-				if err != nil {
-					return nil, err
-				}
-
-				key, _ = keyToken.(string)
-			}
-
-			item, err := parseNode(decoder)
-			if err != nil {
-				return nil, err
-			}
-
-			item.Key = key
+	switch value.Type {
+	case gjson.JSON:
+		result.list = value.IsArray()
+		value.ForEach(func(key, member gjson.Result) bool {
+			item := nodeOf(member)
+			item.Key = key.Str
 			result.Items = append(result.Items, item)
-		}
-
-		_, err = decoder.Token()
+			return true
+		})
 		if money := result.money(); money != "" {
-			return &node{Text: money}, err
+			*result = node{Text: money}
 		}
-	case string:
-		result.Text = token
-		if at := timeOf(token); !at.IsZero() {
+	case gjson.String:
+		result.Text = value.Str
+		if at := timeOf(value.Str); !at.IsZero() {
 			result.Text, result.At = formatTime(at), at
 		}
-	case json.Number:
-		result.Text = plainNumber(token.String())
-	case bool:
+	case gjson.Number:
+		result.Text = plainNumber(value.Raw)
+	case gjson.True:
+		result.Text = "yes"
+	case gjson.False:
 		result.Text = "no"
-		if token {
-			result.Text = "yes"
-		}
-	case nil:
+	case gjson.Null:
 		result.Text = "null"
 	}
 
-	return result, err
+	return result
 }
 
 // money returns an object with amount and currency as one text, and "" for anything else.
