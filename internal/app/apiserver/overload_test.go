@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,4 +23,29 @@ func TestOverloadIsRefusedBeforePublishing(t *testing.T) {
 	f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Prefer", "wait=13").want(http.StatusOK)
 	f.do(http.MethodPost, "/v1/orders/o2/place", placeBody, "Prefer", "respond-async").want(http.StatusAccepted)
 	f.do(http.MethodPost, "/v1/orders/o3/place", placeBody, "Prefer", "respond-async, wait=1").want(http.StatusOK)
+}
+
+func TestNoLineOfABatchOvertakesARefusedOne(t *testing.T) {
+	f := newFixture(t)
+	f.processor.backlog = func(c *wire.Command) time.Duration {
+		if c.ID == "late" {
+			return 12500 * time.Millisecond
+		}
+
+		return 0
+	}
+
+	batch := `{"aggregate":"order","id":"o1","command":"place","commandId":"late","data":` + placeBody + "}\n" +
+		`{"aggregate":"order","id":"o2","command":"place","data":` + placeBody + "}\n" +
+		`{"aggregate":"order","id":"o1","command":"pay"}`
+	response := f.do(http.MethodPost, "/v1/commands", batch, "Content-Type", ndjson).want(http.StatusOK)
+
+	var statuses []int
+	for line := range strings.Lines(response.body) {
+		statuses = append(statuses, decode[struct{ Status int }](t, line).Status)
+	}
+
+	require.Equal(t, []int{503, 200, 503}, statuses)
+	require.Equal(t, "3", response.header.Get("Retry-After"))
+	require.Len(t, f.processor.mu.published, 1)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // MaxBatch is the largest number of commands in one request.
@@ -91,10 +92,11 @@ func (h *Handler) SendBatch(call *api.Call) error {
 	results := make([]chan result, len(lines))
 	states := newBatchStates(h.cfg.MaxBatchBody)
 	lastLines := map[event.Address]int{} // the last line that was published to each stream
+	refused := map[event.Address]error{}
 	for i, line := range lines {
 		done := make(chan result, 1)
 		results[i] = done
-		sub, err := h.readLine(ctx, call, line, prefer, metadata)
+		sub, err := h.readLine(ctx, call, line, prefer, metadata, refused)
 		submissions[i] = sub
 		if err != nil {
 			done <- result{err: err}
@@ -223,13 +225,14 @@ func splitLines(body []byte) ([][]byte, error) {
 }
 
 // readLine turns a line into a submission. Its errors are Problems about the line. metadata is the metadata of the
-// whole batch.
+// whole batch, and refused is passed to admitLine.
 func (h *Handler) readLine(
 	ctx context.Context,
 	call *api.Call,
 	line []byte,
 	prefer api.Preferences,
 	metadata event.Metadata,
+	refused map[event.Address]error,
 ) (sub submission, _ error) {
 	var input api.BatchLine
 	defer func() { sub.hasKey = input.CommandID != "" }()
@@ -296,6 +299,12 @@ func (h *Handler) readLine(
 		return submission{}, err
 	}
 
+	if !prefer.Async {
+		if err := h.admitLine(ctx, call, &sub.command, refused); err != nil {
+			return sub, err
+		}
+	}
+
 	if err := sub.setMetadata(ctx, "metadata", metadata.With(input.Metadata)); err != nil {
 		return sub, err
 	}
@@ -315,6 +324,25 @@ func (h *Handler) readLine(
 	}
 
 	return sub, h.sign(call, &sub)
+}
+
+// admitLine refuses a command whose outcome would arrive after the deadline of ctx. refused collects the streams of
+// such commands. Their later lines are refused, too, because they would otherwise overtake the retry.
+func (h *Handler) admitLine(
+	ctx context.Context, call *api.Call, cmd *wire.Command, refused map[event.Address]error,
+) error {
+	if err := refused[cmd.Address()]; err != nil {
+		return err
+	}
+
+	deadline, _ := ctx.Deadline()
+	err := h.cfg.Commands.CheckBacklog(cmd, time.Until(deadline))
+	if overload, ok := errors.AsType[*transport.OverloadError](err); ok {
+		refused[cmd.Address()] = err
+		call.Writer.Header().Set("Retry-After", retryAfter(overload))
+	}
+
+	return err
 }
 
 // jsonMessage describes an error of encoding/json without the names of Go types.
