@@ -133,6 +133,13 @@ type Retained interface {
 	Inherit(ctx context.Context, tx pgx.Tx, previousSchema string) error
 }
 
+// Hinted is a ReadModel with columns that only speed up queries, and whose values depend on where the batches ended.
+type Hinted interface {
+	ReadModel
+	// HintColumns returns the names of these columns, in any table. They are not compared with the log.
+	HintColumns() []string
+}
+
 // SearchIndex is a ReadModel whose documents are in a search server. An index that is built from the rows of other read
 // models is their mirror. When another version of such a source becomes active, a new version of the mirror is
 // requested.

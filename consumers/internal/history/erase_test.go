@@ -3,9 +3,8 @@
 package history_test
 
 import (
-	"io/fs"
+	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -30,7 +29,7 @@ const (
 
 func countTexts(t *testing.T, store *postgres.Store) int {
 	t.Helper()
-	return count(t, store, `SELECT count(*) FROM (SELECT o::text FROM cqrsflow_history_v1.eventless o
+	return count(t, store, `SELECT count(*) FROM (SELECT o::text FROM cqrsflow_views.all_history_refusals o
 		UNION ALL SELECT error FROM cqrsflow_meta.finished_jobs) AS texts (text) WHERE text LIKE '%Lovelace%'`)
 }
 
@@ -72,24 +71,12 @@ func TestAnErasureKeepsLaterMessagesAndThoseOfOtherTenants(t *testing.T) {
 }
 
 func TestAnUpgradeRemovesTheTextsOfEarlierErasures(t *testing.T) {
-	files := history.Model{}.Migrations()
-	names, err := fs.Glob(files, "0000[123]_*.sql")
-	require.NoError(t, err)
-	released := fstest.MapFS{}
-	for _, name := range names {
-		text, err := fs.ReadFile(files, name)
-		require.NoError(t, err)
-		released[name] = &fstest.MapFile{Data: text}
-	}
-
-	config := postgres.Config{URL: pgtest.URL(t)}
-	require.NoError(t, postgres.Migrate(t.Context(), config, nextModel{files: released}))
-	store, err := postgres.Open(t.Context(), config)
-	require.NoError(t, err)
-	t.Cleanup(store.Close)
-	pgtest.Exec(t, store.Pool(), insertRejection+";"+insertFinishedJob+";"+insertErasure)
+	store := storeWithExpiredOutcome(t, history.Model{}.SchemaVersion()-1)
+	pgtest.Exec(t, store.Pool(), "TRUNCATE cqrsflow_history_v1.eventless;"+insertRejection+";"+insertFinishedJob)
 	require.Equal(t, 2, countTexts(t, store))
 
-	require.NoError(t, postgres.Migrate(t.Context(), config, history.Model{}))
+	require.NoError(t, rebuildWith(t, store, strings.Replace(insertErasure, "_v1.events", "_v2.events", 1)))
+
+	assert.Equal(t, 1, count(t, store, `SELECT count(*) FROM cqrsflow_views.all_history_refusals`))
 	assert.Zero(t, countTexts(t, store))
 }

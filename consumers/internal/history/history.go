@@ -23,14 +23,16 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// Model is the "history" read model. The "events" table contains all events. The "eventless" table contains the
-// outcomes of commands that appended no events. Triggers remove the texts of erased streams (00005_erasures.sql).
+// Model is the "history" read model. The "events" table contains all events, and the "totals" table counts them. The
+// "eventless" table contains the outcomes of commands that appended no events. Triggers remove the texts of erased
+// streams (00002_erasures.sql).
 type Model struct{}
 
 var (
 	_ readmodel.Indexed  = Model{}
 	_ readmodel.Retained = Model{}
 	_ readmodel.Queued   = Model{}
+	_ readmodel.Hinted   = Model{}
 )
 
 // Projection returns the projection for Model. It reads all events and outcomes.
@@ -45,7 +47,7 @@ func Projection() readmodel.Projection {
 func (Model) Name() string { return "history" }
 
 // SchemaVersion returns the version of the tables' layout. Raising it causes a rebuild.
-func (Model) SchemaVersion() int { return 8 }
+func (Model) SchemaVersion() int { return 9 }
 
 // Migrations returns the migrations that create the tables.
 func (Model) Migrations() fs.FS {
@@ -77,14 +79,15 @@ func (Model) Views() map[string]string {
 // transactions also by target. Outcomes without events are indexed by stream and command. Refusals, whose
 // "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
 // DeleteExpired uses the index by age, and readstore.History.Summary uses the indexes whose names end in "summary".
+// The block range index serves the SQL of users who select events by time, and costs writers almost nothing.
 func (Model) Indexes() map[string]string {
 	return map[string]string{
 		"events_causation":   "events (causation_id)",
 		"events_correlation": "events (correlation_id) WHERE correlation_id IS NOT NULL",
 		"events_origin":      "events (origin) WHERE origin IS NOT NULL",
 		"events_subject":     "events (subject_aggregate, subject_stream, tenant) WHERE transaction IS NOT NULL",
-		"events_summary":     "events (aggregate, tenant, recorded_time)",
-		"streams_summary":    "events (aggregate, tenant, event_offset) WHERE version = 1",
+		"events_summary":     "events (aggregate, tenant, recorded_time) WHERE is_latest",
+		"events_time":        "events USING brin (recorded_time) WITH (autosummarize = on)",
 		"eventless_summary":  "eventless (aggregate, tenant, kind)",
 		"eventless_origin":   "eventless (origin) WHERE origin IS NOT NULL AND kind > 1",
 		"eventless_command":  "eventless (aggregate, stream, tenant, command_id)",
@@ -94,6 +97,9 @@ func (Model) Indexes() map[string]string {
 		"eventless_refused":  "eventless (correlation_id COLLATE \"C\") WHERE kind > 1 AND correlation_id IS NOT NULL",
 	}
 }
+
+// HintColumns implements readmodel.Hinted.
+func (Model) HintColumns() []string { return []string{"is_latest"} }
 
 // RetainedTables implements readmodel.Retained. Outcomes expire from the log, so a rebuild cannot restore all rows of
 // the "eventless" table.
@@ -122,11 +128,7 @@ func (Model) Apply(ctx context.Context, tx pgx.Tx, batch *readmodel.Batch) error
 	}
 
 	if len(batch.Events) > 0 {
-		fill := func(i int, row []any) error {
-			fillEventRow(&batch.Events[i].Envelope, row)
-			return nil
-		}
-		if err := appendRows(ctx, tx, "events", eventColumns, len(batch.Events), fill); err != nil {
+		if err := appendEvents(ctx, tx, batch.Events); err != nil {
 			return err
 		}
 	}
@@ -139,12 +141,35 @@ func (Model) Apply(ctx context.Context, tx pgx.Tx, batch *readmodel.Batch) error
 	return appendRows(ctx, tx, "eventless", outcomeColumns, len(batch.Outcomes), fill)
 }
 
-// Queue implements readmodel.Queued. It queues one INSERT statement for each event and outcome.
+// appendEvents appends events with COPY, and counts them.
+func appendEvents(ctx context.Context, tx pgx.Tx, events []event.Recorded) error {
+	added, isLatest := summarize(events)
+	fill := func(i int, row []any) error {
+		fillEventRow(&events[i].Envelope, isLatest[i], row)
+		return nil
+	}
+	if err := appendRows(ctx, tx, "events", eventColumns, len(events), fill); err != nil {
+		return err
+	}
+
+	if _, err := tx.Exec(ctx, addTotals, added.arguments()...); err != nil {
+		return fmt.Errorf("count the events of the history: %w", err)
+	}
+
+	return nil
+}
+
+// Queue implements readmodel.Queued. It queues one INSERT statement for each event and outcome, and one for the totals.
 func (Model) Queue(_ context.Context, statements *pgx.Batch, batch *readmodel.Batch, _ readmodel.Tables) error {
+	added, isLatest := summarize(batch.Events)
 	for i := range batch.Events {
 		row := make([]any, len(eventColumns))
-		fillEventRow(&batch.Events[i].Envelope, row)
+		fillEventRow(&batch.Events[i].Envelope, isLatest[i], row)
 		statements.Queue(insertEvent, row...)
+	}
+
+	if len(added) > 0 {
+		statements.Queue(addTotals, added.arguments()...)
 	}
 
 	for i := range batch.Outcomes {
@@ -255,10 +280,11 @@ var eventColumns = []string{
 	"subject_stream",
 	"metadata",
 	"reactions",
+	"is_latest",
 }
 
 // fillEventRow writes the values of eventColumns to row.
-func fillEventRow(envelope *event.Envelope, row []any) {
+func fillEventRow(envelope *event.Envelope, isLatest bool, row []any) {
 	data := envelope.Data
 	if data == nil {
 		data = []byte{}
@@ -308,6 +334,7 @@ func fillEventRow(envelope *event.Envelope, row []any) {
 		nullableText(string(envelope.Transaction.Stream)),
 		metadata,
 		reactions,
+		isLatest,
 	})
 }
 

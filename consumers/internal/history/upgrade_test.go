@@ -171,8 +171,9 @@ func storeWithExpiredOutcome(t *testing.T, schemaVersion int) *postgres.Store {
 	return store
 }
 
-// rebuildFromEmptyLog creates a version with the current schema version, and returns the error of the switch to it.
-func rebuildFromEmptyLog(t *testing.T, store *postgres.Store) error {
+// rebuildWith creates a version with the current schema version, fills it with statements instead of a log, and returns
+// the error of the switch to it.
+func rebuildWith(t *testing.T, store *postgres.Store, statements ...string) error {
 	t.Helper()
 	ctx := t.Context()
 	versions, err := store.Versions(history.Model{})
@@ -181,6 +182,9 @@ func rebuildFromEmptyLog(t *testing.T, store *postgres.Store) error {
 	require.NoError(t, err)
 	_, err = versions.Prepare(ctx, next.Number)
 	require.NoError(t, err)
+	for _, statement := range statements {
+		pgtest.Exec(t, store.Pool(), statement)
+	}
 
 	emptyLog := func(context.Context) ([]runner.End, error) { return []runner.End{{}}, nil }
 	switched, err := versions.Switch(ctx, next.Number, emptyLog)
@@ -195,7 +199,7 @@ func TestExpiredOutcomesSurviveAnotherSchemaVersion(t *testing.T) {
 	t.Run("upgrade", func(t *testing.T) {
 		store := storeWithExpiredOutcome(t, current-1)
 
-		require.NoError(t, rebuildFromEmptyLog(t, store))
+		require.NoError(t, rebuildWith(t, store))
 		require.Equal(t, 1, count(t, store, outcomes))
 	})
 
@@ -204,7 +208,7 @@ func TestExpiredOutcomesSurviveAnotherSchemaVersion(t *testing.T) {
 		_, err := store.Pool().Exec(t.Context(), `ALTER TABLE cqrsflow_history_v1.eventless ADD added bigint`)
 		require.NoError(t, err)
 
-		require.NoError(t, rebuildFromEmptyLog(t, store))
+		require.NoError(t, rebuildWith(t, store))
 		require.Equal(t, 1, count(t, store, outcomes))
 	})
 
@@ -213,7 +217,7 @@ func TestExpiredOutcomesSurviveAnotherSchemaVersion(t *testing.T) {
 		_, err := store.Pool().Exec(t.Context(), `ALTER TABLE cqrsflow_history_v1.eventless RENAME code TO renamed`)
 		require.NoError(t, err)
 
-		require.ErrorContains(t, rebuildFromEmptyLog(t, store), "copy old outcomes")
+		require.ErrorContains(t, rebuildWith(t, store), "copy old outcomes")
 		require.Equal(t, 1, count(t, store, outcomes))
 	})
 }

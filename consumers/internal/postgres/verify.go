@@ -67,8 +67,8 @@ func (d Difference) String() string { return fmt.Sprintf("%s %s: %s", d.Table, d
 // read, and their total.
 //
 // Verify works for models whose rows depend only on the events. It skips the tables that outlive the log's retention
-// (readmodel.Retained). If a verification of the same read model begins while another is in progress, the earlier one
-// fails.
+// (readmodel.Retained), and the columns of readmodel.Hinted. If a verification of the same read model begins while
+// another is in progress, the earlier one fails.
 func (s *Store) Verify(
 	ctx context.Context,
 	projection readmodel.Projection,
@@ -230,8 +230,8 @@ func (c *Comparison) compare(
 	for _, compared := range tables {
 		key := keyExpression(compared.Key)
 		selectRows := func(schema string) string {
-			return fmt.Sprintf(`SELECT (%s) COLLATE "C", row_to_json(t)::text FROM %s t ORDER BY 1, 2`,
-				key, pgx.Identifier{schema, compared.Name}.Sanitize())
+			return fmt.Sprintf(`SELECT (%s) COLLATE "C", %s::text FROM %s t ORDER BY 1, 2`,
+				key, rowExpression(model), pgx.Identifier{schema, compared.Name}.Sanitize())
 		}
 		seen, err := snapshot.Query(ctx, selectRows(activeSchema))
 		if err != nil {
@@ -269,6 +269,15 @@ func keyExpression(key []string) string {
 	default:
 		return "json_build_array(t." + strings.Join(key, ", t.") + ")::text"
 	}
+}
+
+// rowExpression returns the SQL expression for the compared columns of a row with the alias "t", as JSON.
+func rowExpression(model readmodel.ReadModel) string {
+	if hinted, ok := model.(readmodel.Hinted); ok {
+		return "(to_jsonb(t) - '{" + strings.Join(hinted.HintColumns(), ",") + "}'::text[])"
+	}
+
+	return "row_to_json(t)"
 }
 
 // cursor reads rows in the order of their keys.

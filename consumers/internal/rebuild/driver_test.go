@@ -566,7 +566,8 @@ func TestVerify(t *testing.T) {
 		`UPDATE cqrsflow_orders_v1.states SET version = 9, state = jsonb_set(state, '{lines,0,quantity}', '2') WHERE id = 'o-1'; DELETE FROM cqrsflow_orders_v1.states WHERE id = 'o-2';
 		INSERT INTO cqrsflow_orders_v1.states (id, tenant, version, owner, state, created_at, updated_at, snapshot, bytes, words)
 		SELECT 'o-nobody', tenant, version, owner, state, created_at, updated_at, snapshot, bytes, words FROM cqrsflow_orders_v1.states WHERE id = 'o-5';
-		UPDATE cqrsflow_history_v1.events SET data = '\x00' WHERE stream = 'o-4' AND version = 2`); err != nil {
+		UPDATE cqrsflow_history_v1.events SET data = '\x00' WHERE stream = 'o-4' AND version = 2;
+		UPDATE cqrsflow_history_v1.events SET is_latest = NOT is_latest`); err != nil {
 		t.Fatal(err)
 	}
 
@@ -580,7 +581,7 @@ func TestVerify(t *testing.T) {
 
 	got = verify(projections(t)[3])
 	require.EqualValues(t, 1, got.Drift)
-	assert.EqualValues(t, `["order", "o-4", "", 2]`, got.Differences[0].Key)
+	assert.EqualValues(t, `["o-4", "order", "", 2]`, got.Differences[0].Key)
 	assert.Contains(t, got.Differences[0].Detail, "data is")
 
 	// A verification that cannot finish returns an error instead of waiting forever.

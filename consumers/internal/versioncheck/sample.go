@@ -126,13 +126,16 @@ func (s *sample) withLatest(ctx context.Context, db pg.DB, timeout time.Duration
 		tenants[prefix.Address.Aggregate] = prefix.Address.Tenant
 	}
 
+	recent, err := readstore.RecentEventsSQL(ctx, db, scanRows)
+	if err != nil {
+		return nil, err
+	}
+
 	const shortStream = versionsPerType / eventsPerType
 	latest := newSample(slices.Collect(maps.Values(s.types)), s.maxVersion)
 	latest.streams = maps.Clone(s.streams)
-	_, _, err := latest.add(ctx, db, timeout, fmt.Sprintf(`
-		unnest($1::text[], $2::text[]) AS wanted (a, t), LATERAL (SELECT * FROM {views}.all_history_events_with_deleted
-			WHERE aggregate = a AND tenant = t ORDER BY recorded_time DESC LIMIT %d) AS e WHERE version <= %d`,
-		scanRows, shortStream), slices.Sorted(maps.Keys(tenants)), valuesByKey(tenants))
+	_, _, err = latest.add(ctx, db, timeout, recent+` WHERE version <= $3`,
+		slices.Sorted(maps.Keys(tenants)), valuesByKey(tenants), shortStream)
 	if isTimeout(err) {
 		err = ctx.Err()
 	}

@@ -30,9 +30,9 @@ func DescribeRelated(builder *Builder, route *api.Route) {
 // DescribeSummary describes the operation that returns the totals and the latest events.
 func DescribeSummary(builder *Builder, route *api.Route) {
 	builder.addQuery(route, route.Path, "getEventSummary", "events", "Summarize the history",
-		"The numbers of streams, events and commands, and the latest events. Large numbers are estimates. Aggregates "+
-			"are omitted unless the caller may see the history of all their streams. Aggregates with tenants are "+
-			"limited to the caller's tenant, and omitted if the caller has none.",
+		"The numbers of streams, events and commands, and the latest events. Large numbers of commands can be "+
+			"estimates. Aggregates are omitted unless the caller may see the history of all their streams. "+
+			"Aggregates with tenants are limited to the caller's tenant, and omitted if the caller has none.",
 		dtoOf[api.EventSummary](builder), nil)
 }
 

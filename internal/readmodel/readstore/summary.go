@@ -21,9 +21,9 @@ const (
 	maxLatest = 10
 	// maxSearched is how many events of a type are searched for those of streams that have not been deleted.
 	maxSearched = 1000
-	// maxCountedExactly is the number of rows of one type at which counting stops, and a sample is used instead.
+	// maxCountedExactly is the number of a type's outcomes without events at which a sample is used instead.
 	maxCountedExactly = 2000
-	// minSampled is the number of rows of one type that a sample must contain for an estimate.
+	// minSampled is the number of a type's outcomes that a sample must contain for an estimate.
 	minSampled = 100
 )
 
@@ -69,7 +69,7 @@ func (h *History) Summary(ctx context.Context, types []*aggregates.Type) (summar
 	}
 
 	err = pgx.BeginTxFunc(ctx, h.pool, pgx.TxOptions{BeginQuery: beginSummary}, func(tx pgx.Tx) (err error) {
-		if scope.schema, err = h.activeSchema(ctx, tx); err != nil {
+		if scope.schema, err = activeSchema(ctx, h.pool.Names, tx); err != nil {
 			return err
 		}
 		if summary.Totals, err = scope.totals(ctx, tx); err != nil {
@@ -82,16 +82,16 @@ func (h *History) Summary(ctx context.Context, types []*aggregates.Type) (summar
 	return summary, StoreError(ctx, "summarize the history", err)
 }
 
-// activeSchema returns the schema with the tables of the history. A view cannot be sampled.
-func (h *History) activeSchema(ctx context.Context, tx pgx.Tx) (string, error) {
-	sql := h.pool.SQL(`SELECT version FROM {meta}.versions WHERE consumer = $1 AND state = 'active'`)
+// activeSchema returns the schema with the tables of the history, for statements that the views cannot serve.
+func activeSchema(ctx context.Context, names pg.Names, db pg.Querier) (string, error) {
+	sql := names.SQL(`SELECT version FROM {meta}.versions WHERE consumer = $1 AND state = 'active'`)
 	var version int
-	err := tx.QueryRow(ctx, sql, HistoryModel.Name).Scan(&version)
+	err := db.QueryRow(ctx, sql, HistoryModel.Name).Scan(&version)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return "", fmt.Errorf("%w: the history has no active version", event.ErrUnavailable)
 	}
 
-	return h.pool.Version(HistoryModel.Name, version), err
+	return names.Version(HistoryModel.Name, version), err
 }
 
 // summaryScope selects the rows of a Summary: those of each aggregate type with the tenant at the same index.
@@ -103,16 +103,28 @@ type summaryScope struct {
 // scopeSQL is the scope as a table. Its arguments are the aggregate types and the tenants.
 const scopeSQL = `unnest($1::text[], $2::text[]) AS scope (aggregate, tenant)`
 
+// latestOfScope selects the latest events of a row of scopeSQL, latest first. Of a large batch, it has only the last.
+func latestOfScope(schema string, limit int) string {
+	return fmt.Sprintf(`SELECT aggregate, stream, tenant, type, version, recorded_time FROM %s
+		WHERE aggregate = scope.aggregate AND tenant = scope.tenant AND is_latest ORDER BY recorded_time DESC LIMIT %d`,
+		pgx.Identifier{schema, "events"}.Sanitize(), limit)
+}
+
+// RecentEventsSQL returns a subquery for a FROM clause, with up to limit recent events of each aggregate type in $1.
+// They belong to the tenant at the same index of $2, and have the columns aggregate, stream, tenant, type and version.
+func RecentEventsSQL(ctx context.Context, db pg.DB, limit int) (string, error) {
+	schema, err := activeSchema(ctx, db.Names, db)
+	return `(SELECT e.* FROM ` + scopeSQL + `, LATERAL (` + latestOfScope(schema, limit) + `) AS e) AS recent`, err
+}
+
 func (s summaryScope) latest(ctx context.Context, tx pgx.Tx) ([]EventHeader, error) {
 	// "OFFSET 0" keeps the planner from reading all deletions in advance.
 	sql := fmt.Sprintf(`SELECT latest.* FROM `+scopeSQL+`, LATERAL (
-		SELECT aggregate, stream, type, version, recorded_time
-		FROM (SELECT aggregate, stream, tenant, type, version, recorded_time FROM %[1]s
-			WHERE aggregate = scope.aggregate AND tenant = scope.tenant ORDER BY recorded_time DESC LIMIT %[2]d) AS e
-		WHERE NOT EXISTS (SELECT FROM %[1]s d WHERE d.type = '`+aggregates.DeletedType+`'
+		SELECT aggregate, stream, type, version, recorded_time FROM (%s) AS e
+		WHERE NOT EXISTS (SELECT FROM %s d WHERE d.type = '`+aggregates.DeletedType+`'
 			AND (d.aggregate, d.stream, d.tenant) = (e.aggregate, e.stream, e.tenant) OFFSET 0)
-		ORDER BY recorded_time DESC LIMIT %[3]d) AS latest`,
-		pgx.Identifier{s.schema, "events"}.Sanitize(), maxSearched, maxLatest)
+		ORDER BY recorded_time DESC LIMIT %d) AS latest`,
+		latestOfScope(s.schema, maxSearched), pgx.Identifier{s.schema, "events"}.Sanitize(), maxLatest)
 	rows, _ := tx.Query(ctx, sql, s.aggregates, s.tenants)
 	events, err := pgx.CollectRows(rows, pgx.RowToStructByPos[EventHeader])
 	if err != nil {
@@ -125,69 +137,37 @@ func (s summaryScope) latest(ctx context.Context, tx pgx.Tx) ([]EventHeader, err
 	return events[:min(len(events), maxLatest)], nil
 }
 
-// rowSet is a part of a table that has an index on the aggregate type, the tenant and one more column.
-type rowSet struct {
-	table, where string
-	// order is the third column of the index. No other index may provide that order, or the planner could prefer it,
-	// and read the rows of all types and tenants.
-	order string
-	// accepted and refused are the conditions for the rows that stand for such a command.
-	accepted, refused string
-}
-
-var (
-	firstEventRows = rowSet{
-		table: "events", where: "version = 1", order: "event_offset",
-		accepted: "false", refused: "false",
-	}
-	eventRows = rowSet{
-		table: "events", where: "true", order: "recorded_time",
-		accepted: "last_of_command AND causation_id IS NOT NULL", refused: "false",
-	}
-	eventlessRows = rowSet{
-		table: "eventless", where: "true", order: "kind",
-		accepted: "kind = 1 AND NOT replayed", refused: "kind > 1",
-	}
-)
-
-func (r rowSet) columns() string { return r.accepted + " AS accepted, " + r.refused + " AS refused" }
-
-// tally contains the numbers of a rowSet for one aggregate type.
+// tally contains the numbers of one aggregate type's outcomes without events.
 type tally[N any] struct{ Rows, Accepted, Refused N }
 
 func (s summaryScope) totals(ctx context.Context, tx pgx.Tx) ([]Totals, error) {
-	streams, err := s.count(ctx, tx, firstEventRows)
+	eventless, err := s.countEventless(ctx, tx)
 	if err != nil {
 		return nil, err
 	}
 
-	events, err := s.count(ctx, tx, eventRows)
-	if err != nil {
-		return nil, err
-	}
-
-	eventless, err := s.count(ctx, tx, eventlessRows)
-	if err != nil {
-		return nil, err
-	}
-
-	totals := make([]Totals, len(s.aggregates))
-	for i, name := range s.aggregates {
-		totals[i] = Totals{
-			Aggregate: name,
-			Streams:   streams[i].Rows,
-			Events:    events[i].Rows,
-			Accepted:  events[i].Accepted.Plus(eventless[i].Accepted),
-			Refused:   eventless[i].Refused,
-		}
-	}
-
-	return totals, nil
+	rows, _ := tx.Query(ctx, `SELECT aggregate, counted.* FROM `+scopeSQL+`, LATERAL (
+		SELECT coalesce(sum(streams), 0), coalesce(sum(events), 0), coalesce(sum(commands), 0)
+		FROM `+pgx.Identifier{s.schema, "totals"}.Sanitize()+`
+		WHERE aggregate = scope.aggregate AND tenant = scope.tenant) AS counted`, s.aggregates, s.tenants)
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (Totals, error) {
+		exact := operator.Count{Precision: operator.Exact}
+		totals := Totals{Streams: exact, Events: exact, Accepted: exact}
+		err := row.Scan(&totals.Aggregate, &totals.Streams.Value, &totals.Events.Value, &totals.Accepted.Value)
+		totals.Accepted = totals.Accepted.Plus(eventless[totals.Aggregate].Accepted)
+		totals.Refused = eventless[totals.Aggregate].Refused
+		return totals, err
+	})
 }
 
-// count returns a tally for each aggregate type. It counts the types with few rows, and samples the others.
-func (s summaryScope) count(ctx context.Context, tx pgx.Tx, set rowSet) ([]tally[operator.Count], error) {
-	counted, err := s.countUpToLimit(ctx, tx, set)
+// countEventless returns a tally for each aggregate type. It counts the types with few rows, and samples the others.
+func (s summaryScope) countEventless(ctx context.Context, tx pgx.Tx) (map[string]tally[operator.Count], error) {
+	// Only the index on the type and the tenant has this order. With another, the planner could read all rows.
+	table := pgx.Identifier{s.schema, "eventless"}
+	limited := fmt.Sprintf(`%s, LATERAL (SELECT kind, replayed FROM %s
+		WHERE aggregate = scope.aggregate AND tenant = scope.tenant ORDER BY kind DESC LIMIT %d) AS r`,
+		scopeSQL, table.Sanitize(), maxCountedExactly)
+	counted, err := tallyByAggregate(ctx, tx, limited, s.aggregates, s.tenants)
 	if err != nil {
 		return nil, err
 	}
@@ -196,44 +176,29 @@ func (s summaryScope) count(ctx context.Context, tx pgx.Tx, set rowSet) ([]tally
 	var sampled map[string]tally[int64]
 	hasReachedLimit := func(name string) bool { return counted[name].Rows == maxCountedExactly }
 	if slices.ContainsFunc(s.aggregates, hasReachedLimit) {
-		if sample, err = pg.SampleOf(ctx, tx, pgx.Identifier{s.schema, set.table}); err != nil {
+		if sample, err = pg.SampleOf(ctx, tx, table); err != nil {
 			return nil, err
 		}
-		if sampled, err = s.countInSample(ctx, tx, set, sample); err != nil {
+
+		// A join with the scope could read the sample once for each type.
+		inScope := sample.SQL("$3") + ` WHERE tenant = ($2::text[])[array_position($1::text[], aggregate)]`
+		if sampled, err = tallyByAggregate(ctx, tx, inScope, s.aggregates, s.tenants, sample.Percent()); err != nil {
 			return nil, err
 		}
 	}
 
-	var tallies []tally[operator.Count]
+	tallies := map[string]tally[operator.Count]{}
 	for _, name := range s.aggregates {
-		tallies = append(tallies, combine(counted[name], sampled[name], sample))
+		tallies[name] = combine(counted[name], sampled[name], sample)
 	}
 
 	return tallies, nil
 }
 
-func (s summaryScope) countUpToLimit(ctx context.Context, tx pgx.Tx, set rowSet) (map[string]tally[int64], error) {
-	table := pgx.Identifier{s.schema, set.table}.Sanitize()
-	rows := fmt.Sprintf(`%s, LATERAL (SELECT %s FROM %s
-		WHERE %s AND aggregate = scope.aggregate AND tenant = scope.tenant ORDER BY %s DESC LIMIT %d) AS r`,
-		scopeSQL, set.columns(), table, set.where, set.order, maxCountedExactly)
-	return tallyByAggregate(ctx, tx, rows, s.aggregates, s.tenants)
-}
-
-func (s summaryScope) countInSample(
-	ctx context.Context, tx pgx.Tx, set rowSet, sample pg.Sample,
-) (map[string]tally[int64], error) {
-	// A join with the scope could read the sample once for each type.
-	rows := fmt.Sprintf(`(SELECT aggregate, %s FROM %s
-		WHERE %s AND tenant = ($2::text[])[array_position($1::text[], aggregate)]) AS r`,
-		set.columns(), sample.SQL("$3"), set.where)
-	return tallyByAggregate(ctx, tx, rows, s.aggregates, s.tenants, sample.Percent())
-}
-
-// tallyByAggregate counts the rows of a FROM clause that has the columns aggregate, accepted and refused.
+// tallyByAggregate counts the rows of a FROM clause that has the columns aggregate, kind and replayed.
 func tallyByAggregate(ctx context.Context, tx pgx.Tx, from string, args ...any) (map[string]tally[int64], error) {
-	rows, _ := tx.Query(ctx, `SELECT aggregate, count(*), count(*) FILTER (WHERE accepted),
-		count(*) FILTER (WHERE refused) FROM `+from+` GROUP BY aggregate`, args...)
+	rows, _ := tx.Query(ctx, `SELECT aggregate, count(*), count(*) FILTER (WHERE kind = 1 AND NOT replayed),
+		count(*) FILTER (WHERE kind > 1) FROM `+from+` GROUP BY aggregate`, args...)
 	tallies := map[string]tally[int64]{}
 	var aggregate string
 	var row tally[int64]
@@ -260,7 +225,6 @@ func combine(counted, sampled tally[int64], sample pg.Sample) tally[operator.Cou
 	}
 
 	return tally[operator.Count]{
-		Rows:     best(counted.Rows, sampled.Rows),
 		Accepted: best(counted.Accepted, sampled.Accepted),
 		Refused:  best(counted.Refused, sampled.Refused),
 	}

@@ -83,8 +83,8 @@ func TestAMillionEvents(t *testing.T) {
 				summary := summarize(t, history, tenant, sharedType, tenantedType, &aggregates.Type{Name: "unused"})
 
 				assert.Len(t, summary.Latest, 10)
-				assert.InEpsilon(t, 600_000, summary.Totals[0].Events.Value, 0.1)
-				assert.InEpsilon(t, 100_000, summary.Totals[0].Streams.Value, 0.1)
+				assert.EqualValues(t, 600_000, summary.Totals[0].Events.Value)
+				assert.EqualValues(t, 100_000, summary.Totals[0].Streams.Value)
 				assert.InEpsilon(t, 100_000, summary.Totals[0].Refused.Value, 0.1)
 				assert.Less(t, statements.pagesRead(t, db), int64(5000), "the events have about 30,000 pages")
 			})
@@ -93,14 +93,9 @@ func TestAMillionEvents(t *testing.T) {
 		s.Exec(`ANALYZE`)
 	}
 
-	t.Run("a tenant with too few rows in the sample", func(t *testing.T) {
-		totals := summarize(t, history, "acme", tenantedType).Totals[0]
-		assert.Equal(t, operator.Count{Value: 2000, Precision: operator.AtLeast}, totals.Events)
-	})
-
 	t.Run("the rows of a read model", func(t *testing.T) {
 		size := s.Size("history")
-		require.Len(t, size.Tables, 2)
+		require.Len(t, size.Tables, 4)
 		assert.Equal(t, "cqrsflow_history_v1.events", size.Tables[1].Table)
 		assert.Equal(t, operator.Estimated, size.Tables[1].Rows.Precision)
 		assert.InEpsilon(t, 1_000_000, size.Tables[1].Rows.Value, 0.1)

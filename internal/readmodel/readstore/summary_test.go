@@ -29,6 +29,8 @@ func addStreams(s *enginetest.Side, aggregate, tenant string, streams, length in
 		SELECT $1, $2, 's-' || n / $4, n % $4 + 1, 'test.v1.Happened', $5::timestamptz + n * interval '1 second',
 			convert_to(repeat('x', 100), 'UTF8'), 'command-' || n / 2, n % 2 = 1, n / 2, 0, n
 		FROM generate_series(0, $3::int * $4::int - 1) AS n`, aggregate, tenant, streams, length, day(1))
+	s.Exec(`INSERT INTO cqrsflow_history_v1.totals (aggregate, tenant, partition, streams, events, commands)
+		VALUES ($1, $2, 0, $3, $4, $5)`, aggregate, tenant, streams, streams*length, streams*length/2)
 }
 
 // addOutcomes adds outcomes without events to the history.
@@ -114,18 +116,17 @@ func TestTheLatestEventsLeaveOutDeletedStreams(t *testing.T) {
 func TestASummarySaysWhichNumbersAreEstimates(t *testing.T) {
 	s, pool := side(t)
 	history := readstore.NewHistory(pool, nil)
-	addStreams(s, "tenanted", "acme", 3, 2000)
-	addStreams(s, "tenanted", "initech", 1, 2)
-	assert.Equal(t, exactTotals("tenanted", 3, 6000, 3000, 0), summarize(t, history, "acme", tenantedType).Totals[0],
+	addOutcomes(s, "tenanted", "acme", 6000, event.Rejected, false)
+	addOutcomes(s, "tenanted", "initech", 2, event.Rejected, false)
+	assert.Equal(t, exactTotals("tenanted", 0, 0, 0, 6000), summarize(t, history, "acme", tenantedType).Totals[0],
 		"a small table is counted completely")
 
-	addStreams(s, "tenanted", "globex", 10, 4000)
+	addStreams(s, "tenanted", "globex", 3, 2000)
+	addOutcomes(s, "tenanted", "globex", 80_000, event.Rejected, false)
 	totals := summarize(t, history, "globex", tenantedType).Totals[0]
 
-	assert.Equal(t, operator.Count{Value: 10, Precision: operator.Exact}, totals.Streams)
-	assert.Equal(t, operator.Estimated, totals.Events.Precision)
-	assert.InEpsilon(t, 40_000, totals.Events.Value, 0.1)
-	assert.Equal(t, operator.Estimated, totals.Accepted.Precision)
-	assert.InEpsilon(t, 20_000, totals.Accepted.Value, 0.1)
-	assert.Equal(t, exactTotals("tenanted", 1, 2, 1, 0), summarize(t, history, "initech", tenantedType).Totals[0])
+	assert.Equal(t, operator.Count{Value: 6000, Precision: operator.Exact}, totals.Events)
+	assert.Equal(t, operator.Estimated, totals.Refused.Precision)
+	assert.InEpsilon(t, 80_000, totals.Refused.Value, 0.1)
+	assert.Equal(t, exactTotals("tenanted", 0, 0, 0, 2), summarize(t, history, "initech", tenantedType).Totals[0])
 }

@@ -2,10 +2,12 @@
 
 -- One row per event, as it is in the log. variant and origin are the headers cqrs-variant and cqrs-origin. tenant and boundary are
 -- empty if the stream has none. transaction is the command's type if that is a transaction, and subject_* the stream that it was sent to.
--- metadata is an object of strings, or null if the event has none. reactions is the header cqrs-reactions.
+-- metadata is an object of strings, or null if the event has none. reactions is the header cqrs-reactions. is_latest marks the last
+-- events of each batch, which are the only ones in the index by time.
 --
 -- This is the largest table. Its columns of fixed width come first, so that they need no padding, and three columns are null
--- if they have their usual value. Readers use the view complete_events.
+-- if they have their usual value. Readers use the view complete_events. The key begins with the stream, so that most comparisons end
+-- at its first column.
 CREATE TABLE events (
     version           bigint      NOT NULL,
     recorded_time     timestamptz NOT NULL,
@@ -15,6 +17,7 @@ CREATE TABLE events (
     reactions         bigint,
     partition         integer     NOT NULL,
     last_of_command   boolean     NOT NULL,
+    is_latest         boolean     NOT NULL DEFAULT true,
     aggregate         text COLLATE "C" NOT NULL,
     stream            text COLLATE "C" NOT NULL,
     tenant            text COLLATE "C" NOT NULL DEFAULT '',
@@ -32,7 +35,7 @@ CREATE TABLE events (
     metadata          jsonb,
     content_type      text,
     data              bytea       NOT NULL,
-    PRIMARY KEY (aggregate, stream, tenant, version)
+    PRIMARY KEY (stream, aggregate, tenant, version)
 );
 
 -- No query selects events by their bodies, so ANALYZE need not sort them.
@@ -45,9 +48,23 @@ SELECT aggregate, stream, version, type, coalesce(time, recorded_time) AS time, 
        subject_stream, metadata, coalesce(reactions, 0) AS reactions
 FROM events;
 
+-- The numbers of rows in the table events. Each partition has its own counters, so that writers never wait for each other.
+CREATE TABLE totals (
+    aggregate text COLLATE "C" NOT NULL,
+    tenant    text COLLATE "C" NOT NULL,
+    partition integer NOT NULL,
+    streams   bigint  NOT NULL,
+    events    bigint  NOT NULL,
+    commands  bigint  NOT NULL,
+    PRIMARY KEY (aggregate, tenant, partition)
+);
+
 -- One row per outcome of a command that appended no events: it was refused, had nothing to do, or repeated an accepted
 -- one. fields is [{"field", "message"}], events is [{"type", "sequence", "aggregate", "stream"}]; they are null if there are none. command is
--- the command's type if it appended no events, also before.
+-- the command's type if it appended no events, also before. reactor is the name of the reactor that has sent a refused command. If a command
+-- lacks a valid signature for the tenant that it names, the column tenant begins with a question mark, which matches no tenant.
+--
+-- These rows are copied between the versions of different releases, so the table must keep all its columns.
 CREATE TABLE eventless (
     aggregate      text COLLATE "C" NOT NULL,
     stream         text COLLATE "C" NOT NULL,
@@ -72,6 +89,7 @@ CREATE TABLE eventless (
     dead_lettered  boolean     NOT NULL,
     tenant         text COLLATE "C" NOT NULL DEFAULT '',
     boundary       text COLLATE "C" NOT NULL DEFAULT '',
+    reactor        text COLLATE "C",
     PRIMARY KEY (aggregate, partition, outcome_offset)
 );
 
@@ -118,6 +136,19 @@ WHERE NOT EXISTS (SELECT FROM events d
 CREATE VIEW served_outcomes AS SELECT * FROM outcomes o
 WHERE NOT EXISTS (SELECT FROM events d
                   WHERE d.type = 'cqrsflow.v1.Deleted' AND d.aggregate = o.aggregate AND d.stream = o.stream AND d.tenant = o.tenant);
+
+-- The commands that were refused. Those of deleted streams are listed without their messages and field errors.
+CREATE VIEW refusals AS
+SELECT recorded_time, coalesce('reactor:' || reactor, principal, 'anonymous') AS sender, kind, coalesce(code, '') AS code,
+       CASE WHEN NOT EXISTS (SELECT FROM events d
+                             WHERE d.type = 'cqrsflow.v1.Deleted' AND d.aggregate = o.aggregate AND d.stream = o.stream AND d.tenant = o.tenant)
+            THEN message END AS message,
+       tenant, aggregate, stream, command_id, command, reactor, dead_lettered, partition, outcome_offset,
+       CASE WHEN NOT EXISTS (SELECT FROM events d
+                             WHERE d.type = 'cqrsflow.v1.Deleted' AND d.aggregate = o.aggregate AND d.stream = o.stream AND d.tenant = o.tenant)
+            THEN fields END AS fields
+FROM eventless o
+WHERE kind > 1;
 
 -- The rows of the SQL transaction's tenant (package tenancy); without one, those that have none.
 CREATE VIEW tenant_events AS

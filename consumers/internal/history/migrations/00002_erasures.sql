@@ -2,7 +2,7 @@
 
 -- The message and the field errors of a refusal can quote personal data, so an erasure removes those of its stream. Events and
 -- outcomes are stored independently, in either order, so each table has a trigger. Both take the same lock, because two concurrent
--- transactions would otherwise each miss the row of the other. Triggers also cover Inherit, and the processes of an earlier release.
+-- transactions would otherwise each miss the row of the other. Triggers also cover Inherit.
 
 -- One row per stream that has a Forgotten event, with the time of the latest one.
 CREATE TABLE forgotten (
@@ -13,28 +13,23 @@ CREATE TABLE forgotten (
     PRIMARY KEY (aggregate, stream, tenant)
 );
 
--- The other indexes are created when the version has caught up, but erase_texts needs this one from the start.
-CREATE INDEX IF NOT EXISTS eventless_command ON eventless (aggregate, stream, tenant, command_id);
+-- The other indexes are created when the version has caught up, but apply_erasure needs this one from the start.
+CREATE INDEX eventless_command ON eventless (aggregate, stream, tenant, command_id);
 
 -- +goose StatementBegin
-CREATE FUNCTION erase_texts(erased forgotten) RETURNS void LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+CREATE FUNCTION apply_erasure() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 BEGIN
     PERFORM pg_advisory_xact_lock(hashtextextended(current_schema() || ' erasures', 0));
-    INSERT INTO forgotten SELECT erased.*
+    INSERT INTO forgotten VALUES (NEW.aggregate, NEW.stream, NEW.tenant, NEW.recorded_time)
     ON CONFLICT (aggregate, stream, tenant) DO UPDATE SET recorded_time = greatest(forgotten.recorded_time, excluded.recorded_time);
 
     UPDATE eventless SET message = NULL, fields = NULL
-    WHERE aggregate = erased.aggregate AND stream = erased.stream AND tenant = erased.tenant
-      AND (recorded_time <= erased.recorded_time OR replayed) AND (message IS NOT NULL OR fields IS NOT NULL);
+    WHERE aggregate = NEW.aggregate AND stream = NEW.stream AND tenant = NEW.tenant
+      AND (recorded_time <= NEW.recorded_time OR replayed) AND (message IS NOT NULL OR fields IS NOT NULL);
 
     -- The jobs are in the schema <prefix>_meta.
     EXECUTE format('SELECT %I.erase_errors($1)', regexp_replace(current_schema(), 'history_v\d+$', 'meta'))
-    USING concat_ws('/', nullif(erased.tenant, ''), erased.aggregate, erased.stream) COLLATE "default";
-END $$;
-
-CREATE FUNCTION apply_erasure() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
-BEGIN
-    PERFORM erase_texts((NEW.aggregate, NEW.stream, NEW.tenant, NEW.recorded_time));
+    USING concat_ws('/', nullif(NEW.tenant, ''), NEW.aggregate, NEW.stream) COLLATE "default";
     RETURN NULL;
 END $$;
 

@@ -1,0 +1,69 @@
+package history
+
+import "github.com/cqrsflow/cqrsflow/event"
+
+// This file has what a batch stores for readstore.History.Summary, in place of index entries for each event (ADR 129).
+
+// latestEvents is how many events of each scope a batch adds to the index by time. It is more than a summary shows,
+// because a summary leaves out deleted streams.
+const latestEvents = 50
+
+// scope is the primary key of the "totals" table.
+type scope struct {
+	aggregate, tenant string
+	partition         int32
+}
+
+type counters struct{ streams, events, commands int64 }
+
+// totals is what a batch adds to the "totals" table.
+type totals map[scope]*counters
+
+// summarize counts the events of a batch, and reports for each whether it is among the latest of its scope.
+func summarize(events []event.Recorded) (added totals, isLatest []bool) {
+	added = totals{}
+	isLatest = make([]bool, len(events))
+	for i := len(events) - 1; i >= 0; i-- {
+		e := &events[i]
+		key := scope{e.Aggregate, e.Tenant, e.Partition}
+		counted := added[key]
+		if counted == nil {
+			counted = &counters{}
+			added[key] = counted
+		}
+
+		counted.events++
+		if e.Version == 1 {
+			counted.streams++
+		}
+		if e.LastOfCommand && e.CausationID != "" {
+			counted.commands++
+		}
+
+		isLatest[i] = counted.events <= latestEvents
+	}
+
+	return added, isLatest
+}
+
+const addTotals = `INSERT INTO totals AS t (aggregate, tenant, partition, streams, events, commands)
+	SELECT * FROM unnest($1::text[], $2::text[], $3::integer[], $4::bigint[], $5::bigint[], $6::bigint[])
+	ON CONFLICT (aggregate, tenant, partition) DO UPDATE SET streams = t.streams + excluded.streams,
+		events = t.events + excluded.events, commands = t.commands + excluded.commands`
+
+// arguments returns the arguments of addTotals.
+func (t totals) arguments() []any {
+	var aggregates, tenants []string
+	var partitions []int32
+	var streams, events, commands []int64
+	for key, counted := range t {
+		aggregates = append(aggregates, key.aggregate)
+		tenants = append(tenants, key.tenant)
+		partitions = append(partitions, key.partition)
+		streams = append(streams, counted.streams)
+		events = append(events, counted.events)
+		commands = append(commands, counted.commands)
+	}
+
+	return []any{aggregates, tenants, partitions, streams, events, commands}
+}
