@@ -75,26 +75,32 @@ func (Model) Views() map[string]string {
 	}
 }
 
-// Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
-// transactions also by target. Outcomes without events are indexed by stream and command. Refusals, whose
-// "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
+// Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, those of
+// transactions also by target, and those of long streams by command offset. Outcomes without events are indexed by
+// stream and command. Refusals, whose "kind" column is greater than 1, are also indexed by command ID alone,
+// correlation ID and origin. A last column with a time or an offset gives the order of a page.
+//
 // DeleteExpired uses the index by age, and readstore.History.Summary uses the indexes whose names end in "summary".
 // The block range index serves the SQL of users who select events by time, and costs writers almost nothing.
 func (Model) Indexes() map[string]string {
 	return map[string]string{
 		"events_causation":   "events (causation_id)",
-		"events_correlation": "events (correlation_id) WHERE correlation_id IS NOT NULL",
+		"events_correlation": "events (correlation_id, recorded_time) WHERE correlation_id IS NOT NULL",
 		"events_origin":      "events (origin) WHERE origin IS NOT NULL",
-		"events_subject":     "events (subject_aggregate, subject_stream, tenant) WHERE transaction IS NOT NULL",
-		"events_summary":     "events (aggregate, tenant, recorded_time) WHERE is_latest",
-		"events_time":        "events USING brin (recorded_time) WITH (autosummarize = on)",
-		"eventless_summary":  "eventless (aggregate, tenant, kind)",
-		"eventless_origin":   "eventless (origin) WHERE origin IS NOT NULL AND kind > 1",
-		"eventless_command":  "eventless (aggregate, stream, tenant, command_id)",
-		"eventless_reactor":  "eventless (reactor, recorded_time) WHERE reactor IS NOT NULL",
-		"eventless_age":      "eventless (recorded_time)",
-		"eventless_id":       "eventless (command_id) WHERE kind > 1",
-		"eventless_refused":  "eventless (correlation_id COLLATE \"C\") WHERE kind > 1 AND correlation_id IS NOT NULL",
+		"events_subject": "events (subject_aggregate, subject_stream, tenant, command_offset) " +
+			"WHERE transaction IS NOT NULL",
+		"events_commands":   "events (stream, aggregate, tenant, command_offset) WHERE " + readstore.LateEventSQL,
+		"events_summary":    "events (aggregate, tenant, recorded_time) WHERE is_latest",
+		"events_time":       "events USING brin (recorded_time) WITH (autosummarize = on)",
+		"eventless_summary": "eventless (aggregate, tenant, kind)",
+		"eventless_origin":  "eventless (origin) WHERE origin IS NOT NULL AND kind > 1",
+		"eventless_command": "eventless (aggregate, stream, tenant, command_id)",
+		"eventless_stream":  "eventless (aggregate, stream, tenant, command_offset)",
+		"eventless_reactor": "eventless (reactor, recorded_time) WHERE reactor IS NOT NULL",
+		"eventless_age":     "eventless (recorded_time)",
+		"eventless_id":      "eventless (command_id, recorded_time) WHERE kind > 1",
+		"eventless_refused": "eventless (correlation_id COLLATE \"C\", recorded_time) " +
+			"WHERE kind > 1 AND correlation_id IS NOT NULL",
 	}
 }
 

@@ -27,15 +27,24 @@ type At struct {
 	EffectiveAt time.Time
 }
 
-// addConditions limits the events to read. Within a stream, recorded times never decrease, so a recorded time selects
-// the first events of the stream, as a version does. Effective times can decrease, so all events are read, and the
-// method includes checks each of them.
-func (a At) addConditions(w *where) {
+// highestVersion is the largest bigint.
+const highestVersion = `9223372036854775807`
+
+// firstLaterSQL selects the first version after $4 that was recorded after the time $5, or else highestVersion.
+const firstLaterSQL = `coalesce((SELECT version FROM ` + recordedStream +
+	`AND version > $4 AND recorded_time > $5 ORDER BY version LIMIT 1), ` + highestVersion + `)`
+
+// condition limits the events to read, with an argument $5 if it needs one. Within a stream, recorded times never
+// decrease, so a recorded time selects the first events of the stream, as a version does. Effective times can decrease,
+// so all events are read, and the method includes checks each of them.
+func (a At) condition() (sql string, args []any) {
 	switch {
 	case a.Version > 0:
-		w.add("version <= ?", int64(a.Version))
+		return `AND version <= $5`, []any{int64(a.Version)}
 	case !a.RecordedAt.IsZero():
-		w.add("recorded_time <= ?", a.RecordedAt)
+		return `AND version < ` + firstLaterSQL, []any{a.RecordedAt}
+	default:
+		return "", nil
 	}
 }
 
@@ -108,15 +117,7 @@ func (h *History) State(
 	}
 
 	action := fmt.Sprintf("state of %s/%s", aggregate, stream)
-	var clause where
-	clause.add("aggregate = ?", aggregate)
-	clause.add("stream = ?", string(stream))
-	clause.add("tenant = ?", address.Tenant)
-	at.addConditions(&clause)
 	snapshot := h.cache.latestBefore(typ, address, at)
-	if snapshot.Version > 0 {
-		clause.add("version > ?", int64(snapshot.Version))
-	}
 
 	// A state with decrypted data is not cached, because the cache would not notice an erasure.
 	cacheable := at.EffectiveAt.IsZero()
@@ -143,8 +144,10 @@ func (h *History) State(
 	}
 
 	// Rows are folded as they arrive, so that a long stream is never in memory as a whole.
-	view := eventsView(ctx)
-	rows, _ := h.pool.Query(ctx, eventSelect+view+clause.String()+` ORDER BY version`, clause.args...)
+	from := visibleStream(ctx)
+	upToPoint, point := at.condition()
+	rows, _ := h.pool.Query(ctx, eventSelect+from+`AND version > $4 `+upToPoint+` ORDER BY version`,
+		append([]any{aggregate, string(stream), address.Tenant, int64(snapshot.Version)}, point...)...)
 	defer rows.Close()
 	cachedVersion := snapshot.Version
 	lastVersion := cachedVersion
@@ -185,9 +188,9 @@ func (h *History) State(
 		return aggregates.Snapshot{}, err
 	}
 
-	// If the view has returned no event, it may hide the stream, whose earlier state can still be in the cache.
+	// If the query has returned no event, it may hide the stream, whose earlier state can still be in the cache.
 	isDeleted := aggregates.IsDeleted(snapshot.State)
-	mayBeHidden := view == servedEvents && lastVersion == cachedVersion
+	mayBeHidden := from == servedStream && lastVersion == cachedVersion
 	if mayBeHidden && (typ.Deletable || cachedVersion > 0) {
 		if isDeleted, err = h.IsDeleted(ctx, aggregate, stream); err != nil {
 			return aggregates.Snapshot{}, err
@@ -211,7 +214,7 @@ func (h *History) State(
 
 	// No event was read. Either the stream does not exist, or it was created after RecordedAt.
 	if lastVersion == 0 {
-		created, err := h.createdAt(ctx, view, address)
+		created, err := h.createdAt(ctx, from, address)
 		if err != nil {
 			return aggregates.Snapshot{}, err
 		}

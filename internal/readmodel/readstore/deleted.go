@@ -19,14 +19,25 @@ const (
 	recordedEvents = `{views}.all_history_events_with_deleted `
 )
 
-// eventsView returns the view from which a caller reads a stream. A subscriber's handler can still read the past of a
-// deleted stream, because a deletion must not change the effects of earlier events.
-func eventsView(ctx context.Context) string {
+// These follow FROM, and select the events of one stream. Further conditions can follow.
+const (
+	recordedStream = recordedEvents + whereStream
+	// servedStream checks for a deletion once. PostgreSQL expects the check of servedEvents to remove nearly all events
+	// of a stream, and would therefore read and sort them all for each page.
+	servedStream = recordedStream + `AND NOT ` + isDeletedSQL
+)
+
+// isDeletedSQL has the type as a literal, so that PostgreSQL can use the partial index.
+const isDeletedSQL = `EXISTS (SELECT FROM ` + recordedStream + `AND type = '` + aggregates.DeletedType + `') `
+
+// visibleStream selects the events of a stream that a caller may read. A subscriber's handler can still read the past
+// of a deleted stream, because a deletion must not change the effects of earlier events.
+func visibleStream(ctx context.Context) string {
 	if _, isHandler := personal.HandlingOf(ctx); isHandler {
-		return recordedEvents
+		return recordedStream
 	}
 
-	return servedEvents
+	return servedStream
 }
 
 // IsDeleted reports whether the history has the deletion of a stream.
@@ -36,11 +47,8 @@ func (h *History) IsDeleted(ctx context.Context, aggregate string, stream event.
 		return false, err
 	}
 
-	// The type is a literal, so that PostgreSQL can use the partial index.
-	const sql = `SELECT EXISTS (SELECT FROM ` + recordedEvents + whereStream +
-		`AND type = '` + aggregates.DeletedType + `')`
 	var isDeleted bool
-	err = h.pool.QueryRow(ctx, sql, aggregate, string(stream), address.Tenant).Scan(&isDeleted)
+	err = h.pool.QueryRow(ctx, `SELECT `+isDeletedSQL, aggregate, string(stream), address.Tenant).Scan(&isDeleted)
 	return isDeleted, StoreError(ctx, "look for the deletion of "+address.String(), err)
 }
 

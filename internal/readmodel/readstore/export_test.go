@@ -1,10 +1,9 @@
 package readstore
 
 // These are exported for tests of PostgreSQL's plans for them.
-const (
+var (
 	RelatedSQL          = relatedSQL
 	RefusedFollowUpsSQL = refusedFollowUpsSQL
-	RefusedCommandsSQL  = refusedCommandsSQL
 )
 
 // IsListening reports whether the LISTEN connection works.

@@ -1,11 +1,13 @@
 package readstore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -64,7 +66,7 @@ func (h *History) Events(
 	after event.Version,
 	limit int,
 ) (events []Event, more bool, err error) {
-	events, more, err = h.storedEvents(ctx, eventsView(ctx), aggregate, stream, after, limit)
+	events, more, err = h.storedEvents(ctx, visibleStream(ctx), aggregate, stream, after, limit)
 	if err != nil {
 		return nil, false, err
 	}
@@ -84,7 +86,7 @@ func (h *History) StoredEvents(
 	after event.Version,
 	limit int,
 ) (events []Event, more bool, err error) {
-	return h.storedEvents(ctx, recordedEvents, aggregate, stream, after, limit)
+	return h.storedEvents(ctx, recordedStream, aggregate, stream, after, limit)
 }
 
 // EventsOfLog iterates over the events of all tenants in an aggregate type or a boundary, as they are stored, in the
@@ -107,10 +109,10 @@ func EventsOfLog(ctx context.Context, tx pgx.Tx, schema, log string) iter.Seq2[*
 	}
 }
 
-// storedEvents reads a page of a stream's events from a view.
+// storedEvents reads a page of a stream's events. from is recordedStream or servedStream.
 func (h *History) storedEvents(
 	ctx context.Context,
-	view, aggregate string,
+	from, aggregate string,
 	stream event.StreamID,
 	after event.Version,
 	limit int,
@@ -120,9 +122,9 @@ func (h *History) storedEvents(
 		return nil, false, err
 	}
 
-	rows, _ := h.pool.Query(ctx, eventSelect+view+whereStream+`AND version > $4 ORDER BY version LIMIT $5`,
+	events, more, err = readInOrder(ctx, h.pool, limit, scanEvent, eventBytes,
+		eventSelect+from+`AND version > $4 ORDER BY version LIMIT $5`,
 		aggregate, string(stream), address.Tenant, int64(after), limit+1)
-	events, more, err = collect(rows, limit, scanEvent, eventBytes)
 	if err != nil {
 		return nil, false, StoreError(ctx, fmt.Sprintf("events of %s/%s", aggregate, stream), err)
 	}
@@ -132,7 +134,7 @@ func (h *History) storedEvents(
 	}
 
 	if after > 0 { // the page is empty, but the stream may have earlier events
-		_, err = h.createdAt(ctx, view, address)
+		_, err = h.createdAt(ctx, from, address)
 		return nil, false, err
 	}
 
@@ -154,10 +156,9 @@ func (h *History) LastPage(
 		return 0, err
 	}
 
-	rows, _ := h.pool.Query(ctx,
-		eventSelect+eventsView(ctx)+whereStream+`AND ($5::bigint = 0 OR version < $5) ORDER BY version DESC LIMIT $4`,
-		aggregate, string(stream), address.Tenant, limit, int64(beforeVersion))
-	events, _, err := collect(rows, limit, scanEvent, eventBytes)
+	events, _, err := readInOrder(ctx, h.pool, limit, scanEvent, eventBytes,
+		eventSelect+visibleStream(ctx)+`AND version < $4 ORDER BY version DESC LIMIT $5`,
+		aggregate, string(stream), address.Tenant, cmp.Or(int64(beforeVersion), math.MaxInt64), limit)
 	if err != nil || len(events) == 0 {
 		return 0, StoreError(ctx, fmt.Sprintf("latest events of %s/%s", aggregate, stream), err)
 	}
@@ -236,8 +237,8 @@ func (h *History) resolveStream(
 const whereStream = `WHERE aggregate = $1 AND stream = $2 AND tenant = $3 `
 
 // createdAt returns the recorded time of a stream's first event, or event.ErrNotFound.
-func (h *History) createdAt(ctx context.Context, view string, address event.Address) (time.Time, error) {
-	sql := `SELECT recorded_time FROM ` + view + whereStream + `ORDER BY version LIMIT 1`
+func (h *History) createdAt(ctx context.Context, from string, address event.Address) (time.Time, error) {
+	sql := `SELECT recorded_time FROM ` + from + `ORDER BY version LIMIT 1`
 	var recorded time.Time
 	err := h.pool.QueryRow(ctx, sql, address.Aggregate, string(address.Stream), address.Tenant).Scan(&recorded)
 	if errors.Is(err, pgx.ErrNoRows) {

@@ -20,18 +20,27 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// relatedSQL selects the events with the correlation ID or command ID $1 that follow the cursor ($3 to $6).
-const relatedSQL = eventSelect + servedEvents + `
-WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '')
-	AND (recorded_time, aggregate, stream, version) > ($3, $4, $5, $6)
-ORDER BY recorded_time, aggregate, stream, version LIMIT $7`
+// relatedSQL and newestRelatedSQL select the events with the correlation ID or command ID $1 that follow the cursor
+// ($3 to $6).
+var (
+	relatedSQL       = selectRelated(">", "recorded_time, aggregate, stream, version")
+	newestRelatedSQL = selectRelated("<", "recorded_time DESC, aggregate DESC, stream DESC, version DESC")
+)
 
-// newestRelatedSQL is relatedSQL in reverse. For the first page, the cursor's version ($6) is 0, which is not the
-// version of any event.
-const newestRelatedSQL = eventSelect + servedEvents + `
-WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '')
-	AND ($6::bigint = 0 OR (recorded_time, aggregate, stream, version) < ($3, $4, $5, $6))
-ORDER BY recorded_time DESC, aggregate DESC, stream DESC, version DESC LIMIT $7`
+// selectRelated reads each of the two indexes separately, because that of the correlation ID has the order of the page.
+func selectRelated(follows, order string) string {
+	page := ` ORDER BY ` + order + ` LIMIT $7`
+	matching := func(condition string) string {
+		return `(SELECT * FROM ` + servedEvents + `WHERE ` + condition + ` AND aggregate = ANY ($2) AND tenant IN ($8, '')
+			AND (recorded_time, aggregate, stream, version) ` + follows + ` ($3, $4, $5, $6)` + page + `)`
+	}
+
+	return eventSelect + `(` + matching(`correlation_id = $1`) + ` UNION ALL ` +
+		matching(`causation_id = $1 AND correlation_id IS DISTINCT FROM $1`) + `) AS related` + page
+}
+
+// endOfTime is later than all events.
+var endOfTime = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // relatedCursor is the last event of a page.
 type relatedCursor struct {
@@ -74,8 +83,13 @@ func (h *History) related(
 	ctx context.Context, sql, correlation string, aggregates []string, cursor string, limit int,
 ) (Page[Event], error) {
 	tenant := principal.Tenant(ctx)
-	queryHash := fingerprint("related", correlation, tenant, sql == newestRelatedSQL)
+	isReversed := sql == newestRelatedSQL
+	queryHash := fingerprint("related", correlation, tenant, isReversed)
 	after := relatedCursor{}
+	if isReversed {
+		after.Time = endOfTime
+	}
+
 	if cursor != "" {
 		data, err := base64.RawURLEncoding.Strict().DecodeString(cursor)
 		if err != nil || len(data) > maxCursor || json.Unmarshal(data, &after) != nil {
@@ -88,9 +102,8 @@ func (h *History) related(
 		}
 	}
 
-	rows, _ := h.pool.Query(ctx, sql, correlation, aggregates, after.Time, after.Aggregate, after.Stream,
-		int64(after.Version), limit+1, tenant)
-	events, more, err := collect(rows, limit, scanEvent, eventBytes)
+	events, more, err := readInOrder(ctx, h.pool, limit, scanEvent, eventBytes, sql,
+		correlation, aggregates, after.Time, after.Aggregate, after.Stream, int64(after.Version), limit+1, tenant)
 	if err != nil {
 		return Page[Event]{}, StoreError(ctx, fmt.Sprintf("events related by %q", correlation), err)
 	}
@@ -112,19 +125,26 @@ func (h *History) related(
 	return Page[Event]{Items: events, Cursor: next.String()}, nil
 }
 
-// refusedCommandsSQL excludes the outcomes of accepted commands, whose kind is 1. The number is a literal, so that
-// PostgreSQL's planner can skip these outcomes.
-const refusedCommandsSQL = outcomeSelect + servedOutcomes + `
-WHERE (command_id = $1 OR correlation_id COLLATE "C" = $1) AND kind > 1
-	AND aggregate = ANY ($2) AND tenant IN ($4, '')
-ORDER BY recorded_time LIMIT $3`
+// firstRefusals ends a statement on the table "eventless". Kind 1 is event.Accepted, and is a literal, so that
+// PostgreSQL can use the partial indexes.
+const firstRefusals = ` AND kind > 1 AND aggregate = ANY ($2) AND tenant IN ($4, '')
+	AND NOT EXISTS (SELECT FROM {events} d WHERE d.type = '` + aggregates.DeletedType + `'
+		AND (d.aggregate, d.stream, d.tenant) = (o.aggregate, o.stream, o.tenant))
+	ORDER BY recorded_time LIMIT $3`
+
+// refusedCommandsSQL reads each of the two indexes separately, because they have the order of the result.
+const refusedCommandsSQL = outcomeSelect + `(
+	(SELECT * FROM {eventless} o WHERE command_id = $1` + firstRefusals + `)
+	UNION ALL
+	(SELECT * FROM {eventless} o WHERE correlation_id COLLATE "C" = $1 AND command_id <> $1` + firstRefusals + `)
+) AS refused ORDER BY recorded_time LIMIT $3`
 
 // RefusedCommands returns the outcomes of commands that were refused and that have id as their command ID or
 // correlation ID. It covers the streams of the given aggregate types, and returns at most 100 outcomes, in the order of
 // recording and without State.
 func (h *History) RefusedCommands(ctx context.Context, id string, aggregates []string) ([]wire.Outcome, error) {
-	rows, _ := h.pool.Query(ctx, refusedCommandsSQL, id, aggregates, maxFollowed, principal.Tenant(ctx))
-	all, _, err := collect(rows, maxFollowed, scanOutcome, outcomeBytes)
+	all, _, err := h.readOutcomes(ctx, maxFollowed, refusedCommandsSQL,
+		id, aggregates, maxFollowed, principal.Tenant(ctx))
 	return all, StoreError(ctx, fmt.Sprintf("refused commands with the ID %q", id), err)
 }
 
@@ -175,8 +195,7 @@ func (h *History) Followed(ctx context.Context, cause wire.Outcome, eventTypes [
 }
 
 // laterEventsSQL selects the events of the types $5 in a stream after the version $4.
-const laterEventsSQL = eventSelect + servedEvents + whereStream +
-	`AND version > $4 AND type = ANY ($5) ORDER BY version LIMIT $6`
+const laterEventsSQL = eventSelect + servedStream + `AND version > $4 AND type = ANY ($5) ORDER BY version LIMIT $6`
 
 // followedEvents returns the events of the given types that result from a command, also by decider.AwaitAnyCause.
 func (h *History) followedEvents(ctx context.Context, cause *wire.Outcome, types []string) ([]*event.Envelope, error) {

@@ -166,12 +166,6 @@ func TestFollowed(t *testing.T) {
 		Scan(&plan); err != nil || !strings.Contains(plan, "eventless_origin") {
 		t.Errorf("%v, %s", err, plan)
 	}
-
-	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RefusedCommandsSQL, "first",
-		[]string{"order"}, 9, "").Scan(&plan); err != nil || !strings.Contains(plan, "eventless_refused") ||
-		!strings.Contains(plan, "eventless_id") {
-		t.Errorf("%v, %s", err, plan)
-	}
 }
 
 func TestRejectionsInChainsAreThoseThatStillHold(t *testing.T) {

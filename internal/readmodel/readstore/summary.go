@@ -49,10 +49,7 @@ type EventHeader struct {
 	RecordedTime            time.Time
 }
 
-// beginSummary leaves the planner only the ordered scans of indexes, which stop at their limits. Otherwise, it would
-// read and sort all rows of a type or a tenant that its statistics take for small.
-const beginSummary = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
-	SET LOCAL enable_sort = off; SET LOCAL jit = off`
+const beginSummary = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ` + preferOrderedScans
 
 // Summary returns the totals and the latest events of aggregate types, for the tenant in ctx. The number of rows that
 // it reads does not depend on the length of the history (ADR 129).

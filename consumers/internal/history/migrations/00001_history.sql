@@ -94,7 +94,7 @@ CREATE TABLE eventless (
 );
 
 -- One row per outcome. The events of an accepted command say all that its outcome says. kind: 1 accepted, 2 rejected,
--- 3 conflict, 4 denied, 5 invalid.
+-- 3 conflict, 4 denied, 5 invalid. readstore.History.Outcomes computes the same rows for a page.
 CREATE VIEW outcomes AS
 SELECT aggregate, stream, command_id, kind, code, message, fields, version, events, position, replayed, correlation_id,
        principal, recorded_time, partition, command_offset, variant, command, origin, dead_lettered, tenant, boundary
@@ -113,8 +113,9 @@ UNION ALL
 -- A transaction as its subject has it, with the events of all streams. The subject itself may have none.
 SELECT subject_aggregate, subject_stream, causation_id, 1::smallint, NULL, NULL, NULL,
        coalesce(max(version) FILTER (WHERE (aggregate, stream) = (subject_aggregate, subject_stream)),
-                (SELECT max(s.version) FROM events s
-                 WHERE (s.aggregate, s.stream, s.tenant) = (t.subject_aggregate, t.subject_stream, t.tenant) AND s.event_offset < min(t.event_offset)), 0),
+                (SELECT s.version FROM events s
+                 WHERE (s.aggregate, s.stream, s.tenant) = (t.subject_aggregate, t.subject_stream, t.tenant) AND s.event_offset < min(t.event_offset)
+                 ORDER BY s.version DESC LIMIT 1), 0),
        jsonb_agg(jsonb_build_object('type', type, 'sequence', version, 'aggregate', aggregate, 'stream', stream) ORDER BY event_offset),
        boundary || '/' || partition || '@' || command_offset, false, min(correlation_id),
        min(principal), max(recorded_time), partition, command_offset,
