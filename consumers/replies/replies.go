@@ -76,6 +76,7 @@ func consumersOf(_ *program.Program, settings *config.Settings) (all []consumers
 			Projection: readmodel.Projection{
 				Model:        model{to.consumerName()},
 				Sources:      []readmodel.Source{readmodel.Outcomes},
+				AllOutcomes:  true,
 				WantsOutcome: func(outcome *wire.Outcome) bool { return outcome.Service == to.service },
 				Raw:          true,
 			},

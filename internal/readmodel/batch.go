@@ -68,6 +68,3 @@ func (b *Batch) Follows(e *event.Recorded, stored event.Version) (bool, error) {
 
 	return true, nil
 }
-
-// IsEventless reports whether a command has appended no events. Any other outcome can be derived from its events.
-func IsEventless(outcome *wire.Outcome) bool { return len(outcome.Events) == 0 || outcome.Replayed }

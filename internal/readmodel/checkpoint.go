@@ -12,7 +12,7 @@ import (
 // Source is a kind of topic of an aggregate type.
 type Source string
 
-// The sources that a projection can read. Projection.WantsOutcome selects among the outcomes.
+// The sources that a projection can read. Projection.AllOutcomes and WantsOutcome select among the outcomes.
 const (
 	Events   Source = "events"
 	Outcomes Source = "outcomes"

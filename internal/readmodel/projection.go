@@ -14,6 +14,7 @@ type Projection struct {
 	// The following fields are copied to the fields of runner.Config with the same names.
 	Wants        map[string][]string
 	Filter       func(*event.Envelope) bool
+	AllOutcomes  bool
 	WantsOutcome func(*wire.Outcome) bool
 	Sources      []Source
 	Raw          bool

@@ -46,7 +46,7 @@ func ProjectionOf(spec projection.Spec) readmodel.Projection {
 	}
 	if spec.Outcomes {
 		p.Sources = []readmodel.Source{readmodel.Events, readmodel.Outcomes}
-		p.WantsOutcome = func(o *wire.Outcome) bool { return readmodel.IsEventless(o) && !o.TenantUnverified }
+		p.WantsOutcome = func(o *wire.Outcome) bool { return !o.TenantUnverified }
 	}
 
 	return p

@@ -43,7 +43,10 @@ type Config struct {
 	// Filter, if set, selects among the wanted events by their envelope. Events for which it returns false are not
 	// decoded, and only move the checkpoint.
 	Filter func(*event.Envelope) bool
-	// WantsOutcome selects the outcomes to apply. The default is IsEventless.
+	// AllOutcomes also applies the outcomes of commands that have appended events. By default they are skipped
+	// unparsed, because they can be derived from the events.
+	AllOutcomes bool
+	// WantsOutcome, if set, selects among the outcomes to apply.
 	WantsOutcome func(*wire.Outcome) bool
 	// Sources are the topics to read. The default is Events.
 	Sources []readmodel.Source

@@ -17,6 +17,7 @@ func ConfigOf(p readmodel.Projection, base Config) (Config, error) {
 	base.Name = p.Model.Name()
 	base.Wants = p.Wants
 	base.Filter = p.Filter
+	base.AllOutcomes = p.AllOutcomes
 	base.WantsOutcome = p.WantsOutcome
 	base.Sources = p.Sources
 	base.Raw = p.Raw

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -50,6 +49,8 @@ type reader struct {
 	wants map[string]bool
 	// filter is Config.Filter, and may be nil.
 	filter func(*event.Envelope) bool
+	// allOutcomes is Config.AllOutcomes.
+	allOutcomes bool
 	// wantsOutcome is Config.WantsOutcome, and may be nil.
 	wantsOutcome func(*wire.Outcome) bool
 	// registered contains the event types that the aggregate type can decode.
@@ -62,7 +63,7 @@ func newReader(cfg *Config, p readmodel.Partition) *reader {
 	aggregate := cfg.Aggregates[p.Aggregate]
 	r := &reader{
 		partition: p, aggregate: aggregate, raw: cfg.Raw, filter: cfg.Filter,
-		wantsOutcome: cfg.WantsOutcome, registered: map[string]bool{},
+		allOutcomes: cfg.AllOutcomes, wantsOutcome: cfg.WantsOutcome, registered: map[string]bool{},
 	}
 	r.canDecrypt = cfg.Cipher != nil
 	r.withoutPersonalData = cfg.WithoutPersonalData
@@ -190,25 +191,25 @@ func (r *reader) decodeWithoutPersonalData(e *event.Recorded) error {
 	return nil
 }
 
-// parseOutcome parses the record of an outcome, and returns the verdict for it.
+// parseOutcome parses the record of an outcome, and returns the verdict for it. With verdictSkip, the outcome may have
+// only its RecordedTime and its CommandOffset.
 func (r *reader) parseOutcome(rec *kgo.Record) (wire.Outcome, verdict, error) {
-	outcome, err := record.ParseOutcome(rec, r.partition.Aggregate, &r.names)
+	checked, err := record.CheckOutcome(rec, &r.names)
+	if err != nil {
+		return wire.Outcome{}, verdictForeign, err
+	}
+
+	if !r.allOutcomes && checked.HasAppended() {
+		return wire.Outcome{RecordedTime: checked.RecordedTime, CommandOffset: checked.CommandOffset}, verdictSkip, nil
+	}
+
+	outcome, err := checked.Parse(r.partition.Aggregate, &r.names)
 	switch {
-	case err == nil && !r.selects(outcome):
+	case err != nil:
+		return outcome, verdictDeadLetter, err
+	case r.wantsOutcome != nil && !r.wantsOutcome(new(outcome)): // a copy, so that the outcome stays on the stack
 		return outcome, verdictSkip, nil
-	case err == nil:
-		return outcome, verdictApply, nil
-	case errors.Is(err, wire.ErrForeign):
-		return outcome, verdictForeign, err
 	}
 
-	return outcome, verdictDeadLetter, err
-}
-
-func (r *reader) selects(outcome wire.Outcome) bool {
-	if r.wantsOutcome == nil {
-		return readmodel.IsEventless(&outcome)
-	}
-
-	return r.wantsOutcome(new(outcome)) // a copy, so that the default needs no allocation
+	return outcome, verdictApply, nil
 }

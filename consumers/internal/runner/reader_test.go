@@ -2,16 +2,20 @@ package runner
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
@@ -44,4 +48,39 @@ func TestEventsWithoutPersonalData(t *testing.T) {
 
 	_, err = decode(encrypted[:len(personal.EncryptedPrefix)+2])
 	assert.ErrorIs(t, err, event.ErrUndecodable, "a damaged body")
+}
+
+func TestAnOutcomeWithEventsIsSkippedWithoutAllocations(t *testing.T) {
+	accepted := wire.Outcome{
+		Stream: "o-1", CommandID: "c-1", Kind: event.Accepted, Events: []event.Ref{{Type: "Placed", Version: 1}},
+		RecordedTime: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), CommandOffset: 7,
+	}
+	encode := func(outcome wire.Outcome) *kgo.Record {
+		rec := new(record.Encoder).Outcome(&outcome, "outcomes")
+		rec.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Transactional: true})
+		return rec
+	}
+	r := &reader{}
+	verdictFor := func(rec *kgo.Record) verdict {
+		_, result, _ := r.parseOutcome(rec)
+		return result
+	}
+
+	rec := encode(accepted)
+	skipped, result, err := r.parseOutcome(rec)
+	require.NoError(t, err)
+	assert.Equal(t, verdictSkip, result)
+	assert.Equal(t, accepted.RecordedTime, skipped.RecordedTime)
+	assert.Equal(t, accepted.CommandOffset, skipped.CommandOffset)
+	assert.Zero(t, testing.AllocsPerRun(10, func() { verdictFor(rec) }))
+
+	replayed, eventless := accepted, accepted
+	replayed.Replayed, eventless.Events = true, nil
+	assert.Equal(t, verdictApply, verdictFor(encode(replayed)))
+	assert.Equal(t, verdictApply, verdictFor(encode(eventless)))
+
+	damaged, foreign := encode(accepted), encode(accepted)
+	damaged.Value, foreign.Headers = append(damaged.Value, 0xff), nil
+	assert.Equal(t, verdictDeadLetter, verdictFor(damaged))
+	assert.Equal(t, verdictForeign, verdictFor(foreign))
 }

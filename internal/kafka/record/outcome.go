@@ -228,20 +228,30 @@ func appendOptionalBytes(b []byte, field protowire.Number, value []byte) []byte 
 // ParseOutcome reads a record from the outcomes topic of a log. The error is wire.ErrForeign if the processor did not
 // write the record, and event.ErrUndecodable if its body cannot be read.
 func ParseOutcome(rec *kgo.Record, logName string, names *Names) (wire.Outcome, error) {
-	subject := header(rec, hSubject)
-	// A command with an invalid address also has an outcome, so the error is ignored.
-	address, _ := addressOf(logName, subject != nil, rec.Key, subject, names)
-	outcome := wire.Outcome{
-		Tenant:        address.Tenant,
-		Boundary:      address.Boundary,
-		Aggregate:     address.Aggregate,
-		Stream:        address.Stream,
-		Partition:     rec.Partition,
-		CommandOffset: -1,
-		Offset:        rec.Offset,
+	checked, err := CheckOutcome(rec, names)
+	if err != nil {
+		return wire.Outcome{}, err
 	}
-	foreignError := func(reason string) (wire.Outcome, error) {
-		return outcome, fmt.Errorf("%w: %s/%d@%d: %s", wire.ErrForeign, rec.Topic, rec.Partition, rec.Offset, reason)
+
+	return checked.Parse(logName, names)
+}
+
+// CheckedOutcome is the record of an outcome with valid headers. A reader that wants few outcomes can skip the others
+// at this step, before anything is allocated.
+type CheckedOutcome struct {
+	RecordedTime  time.Time
+	CommandOffset int64
+
+	rec                                                               *kgo.Record
+	commandID, correlationID, traceParent, principal, origin, variant []byte
+}
+
+// CheckOutcome is the first step of ParseOutcome. The error is wire.ErrForeign.
+func CheckOutcome(rec *kgo.Record, names *Names) (CheckedOutcome, error) {
+	checked := CheckedOutcome{rec: rec, CommandOffset: -1}
+	foreignError := func(reason string) (CheckedOutcome, error) {
+		err := fmt.Errorf("%w: %s/%d@%d: %s", wire.ErrForeign, rec.Topic, rec.Partition, rec.Offset, reason)
+		return CheckedOutcome{}, err
 	}
 	if !rec.Attrs.IsTransactional() {
 		return foreignError("it is not transactional")
@@ -257,22 +267,21 @@ func ParseOutcome(rec *kgo.Record, logName string, names *Names) (wire.Outcome, 
 		case hContentType:
 			ok = unframe(rec, hdr)
 		case hRecordedTime:
-			outcome.RecordedTime, ok = names.recordedTime(hdr.Value)
+			checked.RecordedTime, ok = names.recordedTime(hdr.Value)
 		case hCommandOffset:
-			outcome.CommandOffset, ok = parseDigits(hdr.Value)
+			checked.CommandOffset, ok = parseDigits(hdr.Value)
 		case hCausationID:
-			outcome.CommandID = string(hdr.Value)
+			checked.commandID = hdr.Value
 		case hCorrelationID:
-			outcome.CorrelationID = string(hdr.Value)
+			checked.correlationID = hdr.Value
 		case hTraceParent:
-			outcome.TraceParent = string(hdr.Value)
+			checked.traceParent = hdr.Value
 		case hAuth:
-			outcome.Principal = string(hdr.Value)
+			checked.principal = hdr.Value
 		case hOrigin:
-			outcome.Origin = string(hdr.Value)
+			checked.origin = hdr.Value
 		case hVariant:
-			// not interned: it contains the ID of a user or another unit of the experiment
-			outcome.Variant = string(hdr.Value)
+			checked.variant = hdr.Value
 		}
 
 		if !ok {
@@ -280,10 +289,51 @@ func ParseOutcome(rec *kgo.Record, logName string, names *Names) (wire.Outcome, 
 		}
 	}
 
-	if !isOutcome || outcome.CommandOffset < 0 || outcome.CommandID == "" {
+	if !isOutcome || checked.CommandOffset < 0 || len(checked.commandID) == 0 {
 		return foreignError("a header is missing")
 	}
 
+	return checked, nil
+}
+
+// HasAppended is like wire.Outcome.HasAppended. It is false if the body is damaged, which Parse reports.
+func (c *CheckedOutcome) HasAppended() bool {
+	var hasEvents, isReplayed bool
+	err := forEachField(c.rec.Value, func(field protowire.Number, number uint64, _ []byte) error {
+		switch field {
+		case outcomeEventsNum:
+			hasEvents = true
+		case outcomeReplayedNum:
+			isReplayed = number != 0
+		}
+
+		return nil
+	})
+	return err == nil && hasEvents && !isReplayed
+}
+
+// Parse is the second step of ParseOutcome. The error is event.ErrUndecodable.
+func (c *CheckedOutcome) Parse(logName string, names *Names) (wire.Outcome, error) {
+	rec := c.rec
+	subject := header(rec, hSubject)
+	// A command with an invalid address also has an outcome, so the error is ignored.
+	address, _ := addressOf(logName, subject != nil, rec.Key, subject, names)
+	outcome := wire.Outcome{
+		Tenant:        address.Tenant,
+		Boundary:      address.Boundary,
+		Aggregate:     address.Aggregate,
+		Stream:        address.Stream,
+		Partition:     rec.Partition,
+		CommandOffset: c.CommandOffset,
+		Offset:        rec.Offset,
+		RecordedTime:  c.RecordedTime,
+		CommandID:     string(c.commandID),
+		CorrelationID: string(c.correlationID),
+		TraceParent:   string(c.traceParent),
+		Principal:     string(c.principal),
+		Origin:        string(c.origin),
+		Variant:       string(c.variant), // not interned: it has the ID of a user or another unit of the experiment
+	}
 	if err := parseOutcome(rec.Value, names, &outcome); err != nil {
 		return outcome, fmt.Errorf("%w: outcome %s/%d@%d: %w",
 			event.ErrUndecodable, rec.Topic, rec.Partition, rec.Offset, err)
