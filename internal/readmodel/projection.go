@@ -18,6 +18,7 @@ type Projection struct {
 	WantsOutcome func(*wire.Outcome) bool
 	Sources      []Source
 	Raw          bool
+	OwnsBodies   bool
 	Coalesces    bool
 
 	WithoutPersonalData bool

@@ -49,7 +49,9 @@ var (
 
 // Projection returns the projection for the list's Model.
 func Projection(list *listing.List) readmodel.Projection {
-	return readmodel.Projection{Model: Model{list}, Aggregates: []string{list.Type.Name}, Coalesces: true}
+	return readmodel.Projection{
+		Model: Model{list}, Aggregates: []string{list.Type.Name}, Coalesces: true, OwnsBodies: true,
+	}
 }
 
 // Name returns the plural name of the aggregate type, such as "orders".
@@ -260,12 +262,9 @@ func (m Model) applyEvent(batch *readmodel.Batch, target *row, recorded *event.R
 		target.created = recorded.RecordedTime
 	}
 
-	target.Snapshot = aggregates.Snapshot{
-		State:        m.List.Type.Update(target.State, recorded.Body),
-		Version:      recorded.Version,
-		RecordedTime: recorded.RecordedTime,
-	}
-	return nil
+	target.Version, target.RecordedTime = recorded.Version, recorded.RecordedTime
+	target.State, err = evolve(m.List.Type, target.State, recorded)
+	return err
 }
 
 // load returns the rows as they are before the events. A stream whose first event is among the events needs no query.

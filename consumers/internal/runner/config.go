@@ -53,6 +53,8 @@ type Config struct {
 	// Raw leaves bodies undecoded (event.Recorded.Body is nil), for a store that keeps the bytes. Event types that are
 	// not registered are then accepted, too.
 	Raw bool
+	// OwnsBodies wraps each decoded body in a *readmodel.OwnedBody, for a sink that would otherwise have to copy it.
+	OwnsBodies bool
 	// WithoutPersonalData leaves all personal fields of the decoded events empty, and removes event.Envelope.Data. The
 	// sink then has nothing to erase, and the runner needs no keys.
 	WithoutPersonalData bool

@@ -21,6 +21,7 @@ func ConfigOf(p readmodel.Projection, base Config) (Config, error) {
 	base.WantsOutcome = p.WantsOutcome
 	base.Sources = p.Sources
 	base.Raw = p.Raw
+	base.OwnsBodies = p.OwnsBodies
 	base.WithoutPersonalData = p.WithoutPersonalData
 	base.Coalesces = p.Coalesces
 	base.Ordered = !readmodel.IsParallel(p.Model)

@@ -39,6 +39,8 @@ type reader struct {
 	aggregate *aggregates.Type
 	// raw is Config.Raw.
 	raw bool
+	// ownsBodies is Config.OwnsBodies.
+	ownsBodies bool
 	// withoutPersonalData is Config.WithoutPersonalData.
 	withoutPersonalData bool
 	// canDecrypt is true if the runner has a cipher. clearBodies contains the decrypted bodies of the next batch's
@@ -66,6 +68,7 @@ func newReader(cfg *Config, p readmodel.Partition) *reader {
 		allOutcomes: cfg.AllOutcomes, wantsOutcome: cfg.WantsOutcome, registered: map[string]bool{},
 	}
 	r.canDecrypt = cfg.Cipher != nil
+	r.ownsBodies = cfg.OwnsBodies
 	r.withoutPersonalData = cfg.WithoutPersonalData
 	for _, typ := range aggregate.Events {
 		r.registered[typ] = true
@@ -170,6 +173,10 @@ func (r *reader) decodeBody(e *event.Recorded) error {
 	}
 
 	e.Body = body
+	if r.ownsBodies {
+		e.Body = readmodel.NewOwnedBody(body)
+	}
+
 	return nil
 }
 
