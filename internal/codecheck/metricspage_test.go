@@ -49,7 +49,7 @@ var metricSections = []struct {
 	},
 	{
 		"Senders of commands", "A process that sends commands and waits for their outcomes exports these metrics.",
-		[]string{"command_seconds", "commands_timed_out"},
+		[]string{"command_seconds", "commands_shed", "commands_timed_out"},
 	},
 	{
 		"Command processor", "The role `command` exports these metrics.",
