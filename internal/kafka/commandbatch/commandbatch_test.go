@@ -22,26 +22,14 @@ var codecs = map[string]kgo.CompressionCodec{
 }
 
 // roundTrip compresses records as one batch, and returns what a Decompressor makes of it.
-func roundTrip(t *testing.T, d Decompressor, codec kgo.CompressionCodec, records ...kmsg.Record) (got []kmsg.Record) {
+func roundTrip(t *testing.T, d Decompressor, codec kgo.CompressionCodec, records ...kmsg.Record) []kmsg.Record {
 	t.Helper()
-	var encoded []byte
-	for i, record := range records {
-		record.OffsetDelta = int32(i)
-		record.Length = int32(len(record.AppendTo(nil)) - 1)
-		encoded = record.AppendTo(encoded)
-	}
-
 	compressor, err := kgo.DefaultCompressor(codec)
 	require.NoError(t, err)
-	decompressed, err := d.Decompress(compressor.Compress(new(bytes.Buffer), encoded))
+	decompressed, err := d.Decompress(compressor.Compress(new(bytes.Buffer), encode(records...)))
 	require.NoError(t, err)
-	for len(decompressed) > 0 {
-		var record kmsg.Record
-		require.NoError(t, record.ReadFrom(decompressed))
-		decompressed = decompressed[len(record.AppendTo(nil)):]
-		got = append(got, record)
-	}
-
+	got, isIntact := decode(decompressed)
+	require.True(t, isIntact)
 	return got
 }
 
