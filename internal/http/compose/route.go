@@ -7,10 +7,12 @@ package compose
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Route is a path whose response is composed of parts.
@@ -76,6 +78,7 @@ func (r Route) checkPart(part Part, earlier []Part) error {
 	isNameTaken := part.Name == errorsMember || part.Name == queryName || indexOfEarlier(part.Name) >= 0
 	isLocalPath := strings.HasPrefix(part.Get, "/") && !strings.HasPrefix(part.Get, "//")
 	withoutPlaceholders := placeholder.ReplaceAllString(part.Get, "")
+	_, escapeErr := url.PathUnescape(placeholder.ReplaceAllString(part.Get, "x"))
 
 	switch {
 	case !partName.MatchString(part.Name) || isNameTaken:
@@ -85,6 +88,8 @@ func (r Route) checkPart(part Part, earlier []Part) error {
 	case !isLocalPath || strings.ContainsAny(withoutPlaceholders, "{}# "):
 		return fmt.Errorf(
 			"%q must be a path of this server, such as /v1/orders/{id} or /v1/customers/{order.customer}", part.Get)
+	case escapeErr != nil || strings.ContainsFunc(part.Get, unicode.IsControl):
+		return fmt.Errorf("%q has a control character, or a percent sign that is not written as %%25", part.Get)
 	case part.Timeout < 0:
 		return errors.New("its timeout is below 0")
 	}
