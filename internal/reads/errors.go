@@ -32,9 +32,9 @@ type ArgumentError struct {
 	Message string
 }
 
-// Error returns the category, the name and the message.
+// Error returns the category, the beginning of the name, and the message.
 func (e *ArgumentError) Error() string {
-	return fmt.Sprintf("%v: %s: %s", event.ErrInvalid, e.Name, e.Message)
+	return fmt.Sprintf("%v: %.100s: %s", event.ErrInvalid, e.Name, e.Message)
 }
 
 // Unwrap returns event.ErrInvalid.
