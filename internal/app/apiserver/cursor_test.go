@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
@@ -44,4 +47,21 @@ func TestForgedCursors(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestTheLongestCursorIsAccepted(t *testing.T) {
+	l := newLive(t)
+	for i := range 2 {
+		l.side.Command("order", fmt.Sprintf("%0128d", i), &orderv1.PlaceOrder{
+			Customer: strings.Repeat("<", 100),
+			Lines: []*orderv1.Line{
+				{Sku: "cd", Name: "CD", Quantity: 1, Total: &typev1.Money{Amount: "1", Currency: "USD"}},
+			},
+		}, time.Now())
+	}
+
+	const path = "/v1/orders?limit=1&sort=customer"
+	cursor := decode[orderList](t, l.get(path).want(200).body).Cursor
+	require.Greater(t, len(cursor), 1000)
+	l.get(path + "&cursor=" + cursor).want(200)
 }

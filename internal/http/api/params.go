@@ -106,6 +106,9 @@ func (p *Params) Text(name string) string {
 	return s
 }
 
+// Cursor returns the parameter "cursor" of a list. It can be longer than a Text, and the list validates it.
+func (p *Params) Cursor() string { return p.Values.Get("cursor") }
+
 // Stream returns a stream ID, or "" if the parameter is absent.
 func (p *Params) Stream(name string) string {
 	s := p.Values.Get(name)

@@ -31,8 +31,9 @@ type cursor struct {
 	ID    string `json:"i"`
 }
 
-// maxCursor limits the size of a cursor, in bytes. The longest key and ID fit easily.
-const maxCursor = 1 << 10
+// maxCursor limits the size of a cursor, in bytes. The key of a search index is JSON within JSON, so each character of
+// a sorted text can take 14 bytes before Base64.
+const maxCursor = 4 << 10
 
 // String returns the text form that callers receive.
 func (c cursor) String() string {

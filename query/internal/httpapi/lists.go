@@ -29,7 +29,7 @@ func (h *Handler) ListRows(call *api.Call, list service.List) error {
 		Where:  readConditions(list, call.Params),
 		Sort:   call.Params.Text("sort"),
 		Limit:  call.Params.Limit(),
-		Cursor: call.Params.Text("cursor"),
+		Cursor: call.Params.Cursor(),
 		Facets: call.Params.ManyOf("facets", list.FacetNames()...),
 		Search: call.Params.Text("q"),
 		Count:  true,
