@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -92,7 +91,7 @@ func checkCertificate(settings *config.Settings) error {
 		return nil
 	}
 
-	if _, err := tls.LoadX509KeyPair(settings.Roles.TLSCert, settings.Roles.TLSKey); err != nil {
+	if _, err := config.LoadKeyPair(settings.Roles.TLSCert, settings.Roles.TLSKey); err != nil {
 		return settings.InvalidValue("http.tls.cert_file", err)
 	}
 

@@ -36,10 +36,35 @@ func TestFilesOfTheConfigurationAreLimited(t *testing.T) {
 		"routes.yaml": "gateway: {routes: DIR/routes.yaml}",
 		"a.cedar":     "policy: {dir: DIR}",
 		"unused":      "prefix: shop" + padding,
+
+		"register.de.txt": "identity: {mail_templates: DIR}",
+		"token.pem":       "identity: {token_keys: DIR}",
+		"providers":       "oidc: {providers: DIR/providers}",
+		"search-ca":       "elasticsearch: {ca_file: DIR/search-ca}",
+		"kafka-ca":        "kafka: {tls: {ca_file: DIR/kafka-ca}}",
+		"kafka-cert":      "kafka: {tls: {cert_file: DIR/kafka-cert, key_file: DIR/kafka-cert}}",
+		"http-cert":       "http: {tls: {cert_file: DIR/http-cert, key_file: DIR/http-cert}}",
+		"secret":          "postgres: {url_file: DIR/secret}",
 	} {
 		_, output := checkConfigWith(t, settings, name, padding)
 		assert.Contains(t, output, "larger than the limit of 1 MiB", name)
 	}
+}
+
+func TestFilesOfSubcommandsAreLimited(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "large.json")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	require.NoError(t, os.Truncate(file, 128<<20+1))
+	environ := []string{"CQRSFLOW_DATA=" + t.TempDir()}
+
+	_, _, errs := runCLI(t, "", environ, "jobs", "retry", "--plan", file)
+	assert.Contains(t, errs, "larger than the limit of 128 MiB")
+
+	_, _, errs = runCLI(t, "", environ, "experiment", "define", "ship", file)
+	assert.Contains(t, errs, "larger than the limit of 1 MiB")
+
+	_, err := readDigests(file)
+	assert.ErrorContains(t, err, "larger than the limit of 16 MiB")
 }
 
 func TestAnImportIsLimitedAfterDecompression(t *testing.T) {

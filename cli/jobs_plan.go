@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
@@ -38,9 +39,21 @@ type planFlags struct {
 // planRows is the number of jobs that the summary of a plan shows.
 const planRows = 20
 
+// maxPlanBytes limits the file of a plan. It has room for about 300,000 jobs.
+const maxPlanBytes = 128 * bounded.MiB
+
 // save writes a plan, and returns the path of its file. An empty plan is written only to --out, where it replaces any
 // older plan.
 func (f *planFlags) save(plan jobPlan) (path string, err error) {
+	content, err := json.MarshalIndent(plan, "", " ")
+	if err != nil {
+		return "", fmt.Errorf("save the plan: %w", err)
+	}
+	if len(content) >= maxPlanBytes {
+		return "", subcommand.UsageErrorf("the plan for %d jobs is larger than the limit of %d MiB; select fewer jobs",
+			len(plan.Jobs), maxPlanBytes/bounded.MiB)
+	}
+
 	var file *os.File
 	switch {
 	case f.Out != "":
@@ -55,15 +68,13 @@ func (f *planFlags) save(plan jobPlan) (path string, err error) {
 		return "", fmt.Errorf("save the plan: %w; choose another file with --out", err)
 	}
 
-	encoder := json.NewEncoder(file)
-	encoder.SetIndent("", " ")
-	writeErr := encoder.Encode(plan)
+	_, writeErr := file.Write(append(content, '\n'))
 	return file.Name(), errors.Join(writeErr, file.Close())
 }
 
 // confirm applies the plan in the file that --plan names.
 func (f *planFlags) confirm(env *subcommand.Env, verb jobs.Verb) error {
-	content, err := os.ReadFile(f.Plan)
+	content, err := bounded.ReadFile(f.Plan, maxPlanBytes)
 	if err != nil {
 		return fmt.Errorf("read the plan: %w", err)
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/backup"
 	"github.com/cqrsflow/cqrsflow/internal/app/progress"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -233,7 +233,7 @@ func (v *verifier) audit() (*audit.Report, error) {
 
 // readDigests returns the partitions in the JSON of a verification.
 func readDigests(path string) ([]audit.Partition, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, 16*bounded.MiB)
 	if err != nil {
 		return nil, fmt.Errorf("--previous: %w", err)
 	}

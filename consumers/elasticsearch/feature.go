@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +17,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
@@ -36,7 +36,7 @@ func connect(settings *config.Settings) (*elastic.Client, error) {
 	cfg := elastic.Config{URLs: c.URL, APIKey: c.APIKey, Prefix: settings.General.Prefix}
 	if c.CA != "" {
 		var err error
-		if cfg.CA, err = os.ReadFile(c.CA); err != nil {
+		if cfg.CA, err = bounded.ReadFile(c.CA, bounded.MaxConfigFile); err != nil {
 			return nil, fmt.Errorf("%w: elasticsearch.ca_file: %w", event.ErrConfig, err)
 		}
 	}

@@ -1,11 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -114,13 +115,13 @@ func (k *Kafka) tls() (*tls.Config, error) {
 	}
 
 	if k.TLSCert != "" {
-		if _, err := tls.LoadX509KeyPair(k.TLSCert, k.TLSKey); err != nil {
+		if _, err := LoadKeyPair(k.TLSCert, k.TLSKey); err != nil {
 			return nil, fmt.Errorf("%w: kafka.tls.cert_file and kafka.tls.key_file: %w", event.ErrConfig, err)
 		}
 
 		// Read at each handshake, so that a certificate can be renewed while the process runs.
 		tlsConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			c, err := tls.LoadX509KeyPair(k.TLSCert, k.TLSKey)
+			c, err := LoadKeyPair(k.TLSCert, k.TLSKey)
 			return &c, err
 		}
 	}
@@ -128,9 +129,20 @@ func (k *Kafka) tls() (*tls.Config, error) {
 	return tlsConfig, nil
 }
 
+// LoadKeyPair is like tls.LoadX509KeyPair, but limits the size of the files.
+func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	certPEM, certErr := bounded.ReadFile(certFile, bounded.MaxConfigFile)
+	keyPEM, keyErr := bounded.ReadFile(keyFile, bounded.MaxConfigFile)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+
+	return tls.X509KeyPair(certPEM, keyPEM)
+}
+
 // LoadCAs reads a PEM file of certificate authorities. Its errors wrap event.ErrConfig and name the setting key.
 func LoadCAs(path, key string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(path)
+	pem, err := bounded.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", event.ErrConfig, key, err)
 	}

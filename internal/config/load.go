@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -186,7 +186,7 @@ func (l *layer) find(setting *Setting, errs *problems) (raw, givenAs string, ok 
 	}
 
 	givenAs = l.name(setting, ofFile)
-	content, err := os.ReadFile(path)
+	content, err := bounded.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		errs.add("%s: %w", givenAs, secret.RedactError(err)) // the URL may have been given instead of its file
 		return "", givenAs, false

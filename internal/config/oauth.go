@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -45,7 +45,7 @@ func (k *Kafka) oauth() sasl.Mechanism {
 }
 
 func (k *Kafka) tokenFromFile() (string, error) {
-	b, err := os.ReadFile(k.SASLTokenFile)
+	b, err := bounded.ReadFile(k.SASLTokenFile, bounded.MaxConfigFile)
 	if err != nil {
 		return "", fmt.Errorf("%w: kafka.sasl.token_file: %w", event.ErrConfig, err)
 	}
@@ -58,7 +58,7 @@ func (k *Kafka) tokenFromFile() (string, error) {
 func (k *Kafka) clientCredentials() func() (string, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	if roots, err := x509.SystemCertPool(); err == nil && k.TLSCA != "" {
-		pem, _ := os.ReadFile(k.TLSCA) // Kafka.Options has already read this file successfully.
+		pem, _ := bounded.ReadFile(k.TLSCA, bounded.MaxConfigFile) // Kafka.Options has already read this file.
 		roots.AppendCertsFromPEM(pem)
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}

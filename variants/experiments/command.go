@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/plancheck"
 )
@@ -93,9 +94,6 @@ func (c *experimentDefineCmd) Run(env *subcommand.Env) error {
 	return c.send(env, "define", body)
 }
 
-// maxPlanBytes limits how much of a plan file is read.
-const maxPlanBytes = 1 << 20
-
 // readPlan reads a plan from a file, or from standard input if path is "-".
 func readPlan(env *subcommand.Env, path string) ([]byte, error) {
 	in := env.Stdin
@@ -108,7 +106,7 @@ func readPlan(env *subcommand.Env, path string) ([]byte, error) {
 		in = f
 	}
 
-	text, err := io.ReadAll(io.LimitReader(in, maxPlanBytes))
+	text, err := bounded.ReadAll(in, bounded.MiB)
 	if err != nil {
 		return nil, fmt.Errorf("read the plan: %w", err)
 	}

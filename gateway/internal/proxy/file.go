@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -328,7 +327,7 @@ func parseIntBetween(minimum, maximum int) func(string) (int, error) {
 
 // readKeyring reads a file of keys, in the format of the setting principal.keys.
 func readKeyring(path string) (*signature.Keyring, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, fmt.Errorf("must be a file of keys: %w", err)
 	}

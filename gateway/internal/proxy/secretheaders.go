@@ -3,9 +3,7 @@ package proxy
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -54,12 +53,9 @@ func isReservedHeader(name string) bool {
 // readHeaderValue returns the content of a file without surrounding white space. Its errors quote neither the path nor
 // the content.
 func readHeaderValue(path string) (secret.Text, error) {
-	content, err := os.ReadFile(path)
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		err = pathErr.Err
-	}
+	content, err := bounded.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
-		return secret.Text{}, fmt.Errorf("the file cannot be read: %w", err)
+		return secret.Text{}, fmt.Errorf("the file cannot be read: %w", errors.Unwrap(err)) // without the path
 	}
 
 	value := strings.TrimSpace(string(content))

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"google.golang.org/protobuf/proto"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
 )
 
@@ -20,7 +20,7 @@ import (
 // of that type.
 func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, error) {
 	path := filepath.Join(m.dir, m.Schemas.Name)
-	encoded, err := os.ReadFile(path)
+	encoded, err := bounded.ReadFile(path, 64*bounded.MiB)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,8 @@ import (
 // MiB is the unit of limits.
 const MiB = 1 << 20
 
-// MaxConfigFile limits a file of settings, routes or policies. A ConfigMap of Kubernetes has the same limit.
+// MaxConfigFile limits a file of settings, and each file that a setting names. A ConfigMap and a Secret of Kubernetes
+// have the same limit.
 const MaxConfigFile = MiB
 
 // ReadAll is like io.ReadAll, but fails as soon as it has read more than limit bytes.

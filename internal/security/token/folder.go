@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
@@ -164,7 +165,7 @@ func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey,
 		return fail("%w", err)
 	}
 
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return fail("%w", err)
 	}

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
@@ -70,7 +70,7 @@ var (
 // ReadProviders reads a file of providers and returns them sorted by name. It does not connect to them. The error wraps
 // event.ErrConfig and lists every invalid provider.
 func ReadProviders(path string) ([]*Provider, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"text/template"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -150,7 +151,13 @@ func parseFileName(name string) (Kind, string, error) {
 
 // readFile parses a template, and checks its result.
 func (t *Templates) readFile(folder fs.FS, name string, kind Kind) (*template.Template, error) {
-	content, err := fs.ReadFile(folder, name)
+	file, err := folder.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Close() }() // the file is only read
+
+	content, err := bounded.ReadAll(file, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, err
 	}

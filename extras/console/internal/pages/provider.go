@@ -10,13 +10,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/oauth2"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
@@ -60,7 +60,7 @@ func (c *call) oauthConfig(ctx context.Context, provider *token.Provider) (*oaut
 		Endpoint:    oauth2.Endpoint{AuthURL: metadata.AuthorizationURL, TokenURL: metadata.TokenURL},
 	}
 	if provider.Console.SecretFile != "" {
-		text, err := os.ReadFile(provider.Console.SecretFile)
+		text, err := bounded.ReadFile(provider.Console.SecretFile, bounded.MaxConfigFile)
 		if err != nil {
 			return nil, err
 		}
