@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -22,7 +23,7 @@ type backend struct {
 	inFlight, waiting *admission
 	// pool is for the requests that may be repeated. freshPool is for all others, and reuses a connection only within
 	// freshIdleTimeout.
-	pool, freshPool connectionPool
+	pool, freshPool *httppool.Pool
 	// service is shared by the custom backends with the same host and port. It is nil for cqrsflow's roles, which
 	// match paths exactly and check permissions themselves.
 	service *service
@@ -56,13 +57,13 @@ func newBackend(cfg Backend) (*backend, error) {
 		}
 	}
 
-	out.pool.transport = &http.Transport{
+	transport := &http.Transport{
 		DialContext:         (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext,
 		TLSHandshakeTimeout: dialTimeout,
 		MaxIdleConns:        0, // no limit
 		// One connection for each slot of inFlight and of waiting.
 		MaxIdleConnsPerHost:   2 * cfg.MaxInFlight,
-		IdleConnTimeout:       connectionLifetime,
+		IdleConnTimeout:       httppool.Lifetime,
 		ExpectContinueTimeout: time.Second,
 		// Bodies are passed on as the backend has encoded them.
 		DisableCompression:     true,
@@ -71,8 +72,9 @@ func newBackend(cfg Backend) (*backend, error) {
 		// Backends are internal, so the environment's proxy is not used.
 		Proxy: nil,
 	}
-	out.freshPool.transport = out.pool.transport.Clone()
-	out.freshPool.transport.IdleConnTimeout = freshIdleTimeout
+	out.pool = httppool.New(transport)
+	transport.IdleConnTimeout = freshIdleTimeout
+	out.freshPool = httppool.New(transport)
 	return out, nil
 }
 

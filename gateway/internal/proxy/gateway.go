@@ -174,8 +174,8 @@ var compressible = []string{
 // Close closes the idle connections to the backends.
 func (g *Gateway) Close() {
 	for _, b := range g.backends {
-		b.pool.closeIdle()
-		b.freshPool.closeIdle()
+		b.pool.CloseIdleConnections()
+		b.freshPool.CloseIdleConnections()
 	}
 }
 

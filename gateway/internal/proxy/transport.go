@@ -34,15 +34,14 @@ var (
 // proxy's error page about an unavailable role of cqrsflow counts as no response.
 func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 	call := callOf(r.Context())
-	pool := &u.route.backend.pool
+	pool := u.route.backend.pool
 	if !call.isRepeatable() {
-		pool = &u.route.backend.freshPool
+		pool = u.route.backend.freshPool
 	}
 
 	var lastSentErr error // the error of the last attempt that may have arrived
 	for attempt := 0; ; attempt++ {
-		transport := pool.current()
-		resp, err := transport.RoundTrip(withoutTransportRetries(r.WithContext(finalResponsesOnly{r.Context()})))
+		resp, err := pool.RoundTrip(withoutTransportRetries(r.WithContext(finalResponsesOnly{r.Context()})))
 		repeatsCommand := lastSentErr != nil && call.route.Command
 		switch {
 		case err == nil && u.route.isForeignError(resp) && isGatewayError(resp):

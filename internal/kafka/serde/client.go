@@ -7,10 +7,12 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
 )
 
 // Config configures a Client.
@@ -36,6 +38,9 @@ type Client struct {
 	framings map[framingKey][]byte
 }
 
+// requestTimeout limits each request to the registry.
+const requestTimeout = 5 * time.Second
+
 var errNoURL = errors.New("no registry is configured; set foreign_registry.url")
 
 // NewClient returns a client without connecting to the registry. Errors wrap event.ErrConfig.
@@ -45,7 +50,8 @@ func NewClient(cfg Config) (*Client, error) {
 			"and records show the URL; use %[2]s.username and %[2]s.password", event.ErrConfig, cfg.Section)
 	}
 
-	options := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow")}
+	httpClient := &http.Client{Transport: httppool.Default(), Timeout: requestTimeout}
+	options := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow"), sr.HTTPClient(httpClient)}
 	if cfg.Username != "" {
 		options = append(options, sr.BasicAuth(cfg.Username, cfg.Password))
 	}

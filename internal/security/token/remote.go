@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -92,12 +93,13 @@ func NewRemote(cfg RemoteConfig) (*Remote, error) {
 
 	if cfg.Client == nil {
 		cfg.Client = &http.Client{
+			Transport:     httppool.Default(),
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}
 		if u.Scheme == "http" {
 			direct := http.DefaultTransport.(*http.Transport).Clone()
 			direct.Proxy = nil
-			cfg.Client.Transport = direct
+			cfg.Client.Transport = httppool.New(direct)
 		}
 	}
 

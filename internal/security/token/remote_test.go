@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -266,7 +267,7 @@ func TestPlainHTTPIsPermitted(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if transport, ok := r.cfg.Client.Transport.(*http.Transport); !ok || transport.Proxy != nil {
+	if transport, ok := r.cfg.Client.Transport.(*httppool.Pool); !ok || transport.Current().Proxy != nil {
 		t.Errorf("it is fetched through a %T with a proxy", r.cfg.Client.Transport)
 	}
 

@@ -21,6 +21,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -91,7 +92,7 @@ type Client struct {
 	cfg    Config
 	es     *elastictransport.Client // sends requests to the nodes
 	server string                   // the URLs without passwords, for error messages
-	pool   *http.Transport          // holds the connections
+	pool   *httppool.Pool           // holds the connections
 }
 
 // Connect returns a client. It does not contact the server yet. Errors wrap
@@ -107,24 +108,25 @@ func Connect(cfg Config) (*Client, error) {
 		return nil, err
 	}
 
-	pool := &http.Transport{
+	transport := &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 30 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 5 * time.Second,
 		MaxIdleConnsPerHost: 32, // for one worker per partition, and queries
-		IdleConnTimeout:     90 * time.Second,
+		IdleConnTimeout:     httppool.Lifetime,
 	}
 	if len(cfg.CA) > 0 {
-		// The library has an option for certificates, but it copies the transport. Close could then not close the
-		// connections of the copy.
+		// The library's option for certificates works only with an http.Transport.
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(cfg.CA) {
 			return nil, fmt.Errorf(
 				"%w: Elasticsearch: CA contains no certificate in PEM form (elasticsearch.ca_file)", event.ErrConfig)
 		}
 
-		pool.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
+
+	pool := httppool.New(transport)
 
 	// Retry on other nodes, but leave error responses to this package.
 	options := []elastictransport.Option{

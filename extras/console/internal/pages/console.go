@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
@@ -53,6 +54,8 @@ type Console struct {
 	keys    secret.Keys
 	views   views
 	catalog catalogCache
+	// providerClient sends the requests to OpenID Connect providers.
+	providerClient *http.Client
 	// renewals caches recently renewed tokens of OpenID Connect providers.
 	renewals renewals
 	handler  http.Handler
@@ -81,6 +84,7 @@ func New(cfg Config) (*Console, error) {
 		Timeout:       console.cfg.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+	console.providerClient = &http.Client{Transport: httppool.Default(), CheckRedirect: console.client.CheckRedirect}
 	var err error
 	if console.views, err = parseViews(); err != nil {
 		return nil, err

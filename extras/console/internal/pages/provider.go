@@ -166,9 +166,7 @@ func (c *call) finishProviderLogin(ctx context.Context, provider *token.Provider
 // providerContext returns a context for requests to a provider. It has a timeout, and an HTTP client that does not
 // follow redirects.
 func (c *Console) providerContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx = context.WithValue(ctx, oauth2.HTTPClient, &http.Client{
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	})
+	ctx = context.WithValue(ctx, oauth2.HTTPClient, c.providerClient)
 	return context.WithTimeout(ctx, c.cfg.Timeout)
 }
 
