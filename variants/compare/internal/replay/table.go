@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"text/tabwriter"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
 
 // Table prints the report as text: whether it can be relied on, the differences, the metrics, the speed and the
@@ -130,7 +132,7 @@ func (d *ExampleDecision) String() string {
 		out += " " + d.Code
 	}
 	if d.Message != "" {
-		out += ": " + d.Message
+		out += ": " + terminal.OneLine(d.Message)
 	}
 	if d.Outcome == "accepted" && len(d.Events) == 0 {
 		out += ", without events"

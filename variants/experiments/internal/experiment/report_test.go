@@ -261,7 +261,7 @@ func TestTable(t *testing.T) {
 		return out.String()
 	}
 	for _, want := range []string{
-		"ship: running since 2026-01-31 12:00:00Z\nit pays\n",
+		"ship: running since 2026-01-31 12:00:00Z\nHypothesis: it pays\n",
 		"better: v2 is better than v1.", "units       1000    1000",
 		"metric_better: revenue: +4 (", "which is +20.00 %", "complaints  0.00 %  0.20 %  too early",
 	} {
@@ -280,4 +280,7 @@ func TestTable(t *testing.T) {
 	require.Contains(t, print(), "not started")
 	measured[0] = [2]Sample{revenueSample(1000, -20), revenueSample(1000, -16)} // no percentages of a negative mean
 	require.Contains(t, print(), "revenue     -20     -16     +4 ")
+
+	s.Plan.Hypothesis = "it pays\n\nbetter: forged"
+	require.Contains(t, print(), "\nHypothesis: it pays better: forged\n")
 }

@@ -14,7 +14,7 @@ import (
 func (r *Report) WriteTable(w io.Writer) error {
 	fmt.Fprintf(w, "%s: %s\n", r.Experiment, r.period())
 	if r.Plan.Hypothesis != "" {
-		fmt.Fprintln(w, r.Plan.Hypothesis)
+		fmt.Fprintln(w, "Hypothesis:", oneLine(r.Plan.Hypothesis)) // Without the label, it could be a verdict.
 	}
 
 	fmt.Fprintf(w, "\n%s: %s\n", r.Verdict, r.Summary)
@@ -76,8 +76,10 @@ func (r *Report) period() string {
 	}
 
 	period := fmt.Sprintf("ran from %s to %s. %s", formatTime(r.StartedAt), formatTime(r.StoppedAt), r.StopReason)
-	return strings.Join(strings.Fields(period), " ") // A line break in the reason could imitate a verdict.
+	return oneLine(period) // A line break in the reason could imitate a verdict.
 }
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 func formatTime(t *time.Time) string { return t.UTC().Format("2006-01-02 15:04:05Z") }
 
