@@ -26,6 +26,7 @@ func (g *Groups) openReactors() error {
 		Cipher:         g.cfg.Cipher,
 		SchemaRegistry: g.cfg.SchemaRegistry,
 		NewLogs:        g.cfg.NewLogs,
+		EventBytes:     int(g.env.Settings.Processor.EventBytes),
 		SessionTimeout: g.env.Settings.Processor.SessionTimeout,
 		Sign:           g.env.Signer(service).Sign,
 		Logger:         g.env.Log,

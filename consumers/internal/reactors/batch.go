@@ -53,6 +53,7 @@ func (t *transactor) begin(ctx context.Context) (*transaction, error) {
 		return nil, fmt.Errorf("begin a transaction: %w", err)
 	}
 
+	kafka.LimitBatches(t.target.batchBytes())
 	return &transaction{kafka: kafka, changes: map[*assignment]*change{}}, nil
 }
 

@@ -16,18 +16,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
-
-// maxCommandBytes is the maximum size of a command's body. It is the default limit of Kafka's clients and brokers,
-// minus room for the headers.
-const maxCommandBytes = 900 << 10
 
 // commandTarget is the target that sends commands to the commands topics of Config.Targets.
 type commandTarget struct {
 	reactor *Reactor
 	// partitionCounts contains the number of partitions of each commands topic, by aggregate type or boundary.
 	partitionCounts map[string]int32
+	// maxBatchBytes is the result of Reactor.readBatchBytes.
+	maxBatchBytes int
 }
 
 // countTargetPartitions returns the number of partitions of each target's commands topic.
@@ -67,6 +66,8 @@ func (c *commandTarget) partitions() kadm.TopicsSet {
 
 func (c *commandTarget) unreadable() []string { return nil }
 
+func (c *commandTarget) batchBytes() int { return c.maxBatchBytes }
+
 // await returns at once, because cqrsflow's own topics do not change.
 func (c *commandTarget) await(context.Context) error { return nil }
 
@@ -77,7 +78,7 @@ func (c *commandTarget) rejection(err error) error {
 		return nil
 	}
 
-	return fmt.Errorf("%w: the commands that it caused are larger than max.message.bytes of the topic %s",
+	return fmt.Errorf("%w: a command that it caused is larger than max.message.bytes of the topic %s",
 		event.ErrInvalid, refused.Topic)
 }
 
@@ -168,9 +169,9 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 		case !slices.Contains(r.cfg.Targets, command.To.Log()):
 			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets",
 				event.ErrConfig, command.To.Log())
-		case len(command.Data) > maxCommandBytes:
-			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed",
-				event.ErrInvalid, command.Type, len(command.Data), maxCommandBytes)
+		case len(command.Data) > maxsize.Command(r.cfg.EventBytes):
+			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed (processor.event_bytes)",
+				event.ErrInvalid, command.Type, len(command.Data), maxsize.Command(r.cfg.EventBytes))
 		}
 
 		if err := command.To.Check(); err != nil {

@@ -87,6 +87,8 @@ type Config struct {
 	MaxReactions int
 	// BatchRecords (default 1,000) is the maximum number of events in a transaction.
 	BatchRecords int
+	// EventBytes is the setting processor.event_bytes, which can raise the size of the largest command.
+	EventBytes int
 	// SessionTimeout (default 10 s) is how long the group waits for a member that does not respond.
 	SessionTimeout time.Duration
 	// RetryMin (default 100 ms) and RetryMax (default 10 s) limit the pause before a new session after a failure.

@@ -61,7 +61,8 @@ func (r *Reactor) write(ctx context.Context, records []*kgo.Record) error {
 		return nil
 	}
 
-	client, err := kafkaclient.New(append(slices.Clip(r.cfg.Client), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	options := append(slices.Concat(r.cfg.Client, r.producerOptions()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := kafkaclient.New(options...)
 	if err != nil {
 		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
 	}
@@ -69,12 +70,18 @@ func (r *Reactor) write(ctx context.Context, records []*kgo.Record) error {
 
 	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
 	defer cancel()
+	batchBytes := r.readBatchBytes(ctx)
 	var results kgo.FirstErrPromise
-	for _, rec := range records {
-		client.Produce(ctx, rec, results.Promise())
+	for rest := records; len(rest) > 0 && err == nil; {
+		count := kafkaclient.CountFitting(rest, batchBytes)
+		for _, rec := range rest[:count] {
+			client.Produce(ctx, rec, results.Promise())
+		}
+
+		rest = rest[count:]
+		err = client.Flush(ctx)
 	}
 
-	err = client.Flush(ctx)
 	if err == nil {
 		err = results.Err()
 	}

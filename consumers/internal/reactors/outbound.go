@@ -184,6 +184,9 @@ func (o *outboundTarget) checkUnchanged(ctx context.Context) error {
 	return errTargetChanged
 }
 
+// batchBytes is unknown, because the Kafka user need not be able to read the settings of a foreign topic.
+func (o *outboundTarget) batchBytes() int { return 0 }
+
 func (o *outboundTarget) records(
 	_ *record.Encoder, e *sourceEvent, _ selection,
 ) ([]*kgo.Record, error) {

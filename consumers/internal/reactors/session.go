@@ -48,6 +48,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	transactions.session, err = txn.Open(ctx, txn.Config{
 		Kafka:    r.cfg.Client,
 		Consumer: transactions.consumerOptions(cancel),
+		Producer: r.producerOptions(),
 		Group:    r.group,
 		ID:       r.group + "-" + r.cfg.Instance,
 		Timeout:  transactionTimeout,

@@ -21,6 +21,8 @@ type target interface {
 	partitions() kadm.TopicsSet
 	// unreadable returns the topics that the Kafka user may write but not read.
 	unreadable() []string
+	// batchBytes returns the size of the batches that the topics accept, or 0 if it is unknown.
+	batchBytes() int
 	// await is called before each poll, and blocks while the topics cannot be written. An error ends the session. It is
 	// errTargetChanged if the topics are no longer as the target describes them.
 	await(ctx context.Context) error
@@ -67,7 +69,7 @@ func (r *Reactor) openTarget(ctx context.Context) (target, error) {
 		return nil, err
 	}
 
-	return &commandTarget{reactor: r, partitionCounts: counts}, nil
+	return &commandTarget{reactor: r, partitionCounts: counts, maxBatchBytes: r.readBatchBytes(ctx)}, nil
 }
 
 // defaultTimeout limits the time for decoding an event and calling the application's function.

@@ -29,6 +29,7 @@ func WithPublisher(
 		Kafka:      opts,
 		Prefix:     settings.General.Prefix,
 		Aggregates: aggregates,
+		EventBytes: int(settings.Processor.EventBytes),
 	})
 	if err != nil {
 		return WithKafkaHint(err)

@@ -2,6 +2,7 @@ package kafkaclient
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"strconv"
 
@@ -32,4 +33,36 @@ func SizeLimits(ctx context.Context, client *kgo.Client, topics ...string) map[s
 	}
 
 	return limits
+}
+
+// AllowBatches returns the options with which a client can write batches of up to maxBytes.
+func AllowBatches(maxBytes int) []kgo.Opt {
+	const defaultRequestBytes = 100 << 20
+	return []kgo.Opt{
+		kgo.ProducerBatchMaxBytes(int32(maxBytes)),
+		kgo.BrokerMaxWriteBytes(int32(max(maxBytes, defaultRequestBytes))),
+	}
+}
+
+// CountFitting returns how many of the first records fit into an uncompressed batch of maxBytes, but at least one.
+func CountFitting(records []*kgo.Record, maxBytes int) int {
+	// These are upper bounds for the lengths and numbers that Kafka adds.
+	const (
+		perBatch  = 128
+		perRecord = 40
+		perHeader = 2 * binary.MaxVarintLen32
+	)
+	size := perBatch
+	for i, record := range records {
+		size += perRecord + len(record.Key) + len(record.Value)
+		for _, header := range record.Headers {
+			size += perHeader + len(header.Key) + len(header.Value)
+		}
+
+		if size > maxBytes {
+			return max(i, 1)
+		}
+	}
+
+	return len(records)
 }

@@ -2,10 +2,11 @@ package txn
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // RecordError is the reason why a record was not written.
@@ -31,7 +32,7 @@ func (t *Transaction) write(ctx context.Context, records []*kgo.Record) error {
 	for len(records) > 0 {
 		count := len(records)
 		if t.batchBytes > 0 {
-			count = countFitting(records, t.batchBytes)
+			count = kafkaclient.CountFitting(records, t.batchBytes)
 		}
 
 		if err := t.producer.write(ctx, records[:count]); err != nil {
@@ -42,27 +43,4 @@ func (t *Transaction) write(ctx context.Context, records []*kgo.Record) error {
 	}
 
 	return nil
-}
-
-// countFitting returns how many of the first records fit into an uncompressed batch of maxBytes, but at least one.
-func countFitting(records []*kgo.Record, maxBytes int) int {
-	// These are upper bounds for the lengths and numbers that Kafka adds.
-	const (
-		perBatch  = 128
-		perRecord = 40
-		perHeader = 2 * binary.MaxVarintLen32
-	)
-	size := perBatch
-	for i, record := range records {
-		size += perRecord + len(record.Key) + len(record.Value)
-		for _, header := range record.Headers {
-			size += perHeader + len(header.Key) + len(header.Value)
-		}
-
-		if size > maxBytes {
-			return max(i, 1)
-		}
-	}
-
-	return len(records)
 }

@@ -130,7 +130,7 @@ func (t *Transaction) Probe(ctx context.Context, records []*kgo.Record) error {
 		copies[i].Context = nil // the client has stored the context of Flush, which has ended
 	}
 
-	if err := t.producer.write(ctx, copies); err != nil {
+	if err := t.write(ctx, copies); err != nil {
 		return categorize("probe records", err)
 	}
 
