@@ -212,6 +212,10 @@ func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
 
 // add validates a policy, and adds it to a set that is not in use yet.
 func (s *Set) add(id cedar.PolicyID, policy *cedar.Policy) error {
+	if err := checkLevels((*ast.Policy)(policy.AST())); err != nil {
+		return err
+	}
+
 	if err := s.addTestedRelations((*ast.Policy)(policy.AST())); err != nil {
 		return err
 	}

@@ -39,3 +39,19 @@ func TestTheDepthOfAPolicyIsLimited(t *testing.T) {
 	brackets := strings.Repeat("(", 1001)
 	require.NoError(t, parse(`"\"`+brackets+`" != "" // `+brackets+"\n"), "in a string and in a comment")
 }
+
+func TestALongChainOfOperatorsIsRefused(t *testing.T) {
+	parse := func(condition string) error {
+		text := `@id("a") permit (principal, action, resource) when { ` + condition + ` };`
+		_, err := Parse(vocabulary(t), []Source{{Name: "test.cedar", Text: []byte(text)}})
+		return err
+	}
+	for _, link := range []string{"true && ", "false || ", "!", "if true then true else "} {
+		require.NoError(t, parse(strings.Repeat(link, 99)+"true"), link)
+		require.ErrorContains(t, parse(strings.Repeat(link, 100)+"true"),
+			"test.cedar:1: policy a: a condition has more than 100 levels", link)
+	}
+
+	group := "(" + strings.Repeat("true && ", 20) + "true)"
+	require.NoError(t, parse(strings.Repeat(group+" && ", 20)+group), "brackets shorten a chain")
+}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/cedar-policy/cedar-go/x/exp/ast"
 )
 
 // maxOperators limits the operators and opening brackets of a policy. Cedar's parser, validator and evaluator are
@@ -42,4 +44,33 @@ func checkOperators(file, text string) *Problem {
 			}
 		}
 	}
+}
+
+// maxLevels limits the depth of a condition, because the time to load a policy grows with the square of its depth.
+const maxLevels = 100
+
+// checkLevels returns an error if a condition of the policy has more than maxLevels.
+func checkLevels(policy *ast.Policy) error {
+	for _, condition := range policy.Conditions {
+		if levelsOf(condition.Body) > maxLevels {
+			return fmt.Errorf("a condition has more than %d levels, and each operator of a chain such as a || b || c "+
+				"is one; list values in a set, or group the operands in brackets", maxLevels)
+		}
+	}
+
+	return nil
+}
+
+// levelsOf returns the depth of an expression. A value has the depth 1.
+func levelsOf(expression ast.IsNode) int {
+	deepest, isRoot := 0, true
+	ast.Inspect(ast.NewNode(expression), func(node ast.IsNode) (visitsOperands bool) {
+		if !isRoot {
+			deepest = max(deepest, levelsOf(node))
+		}
+
+		visitsOperands, isRoot = isRoot, false
+		return visitsOperands
+	})
+	return 1 + deepest
 }
