@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
@@ -68,4 +69,23 @@ func TestDoctorReportsChangedDefinitions(t *testing.T) {
 
 	deploy(cqrsflow.Aggregate(order.Aggregate), cqrsflow.Aggregate(customer.Aggregate), cqrsflow.Tenants())
 	assert.Contains(t, run(1, "doctor"), "the streams in the topics of order have no tenants")
+}
+
+func TestDoctorTriesATransaction(t *testing.T) {
+	t.Parallel()
+	system := newTestSystem(t, shop())
+	system.run(0, "topology", "apply")
+	system.run(0, "doctor", "--roles", "command")
+
+	system.cluster.ControlKey(kmsg.DescribeTransactions.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		system.cluster.KeepControl()
+		resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
+		for _, id := range req.(*kmsg.DescribeTransactionsRequest).TransactionalIDs {
+			resp.TransactionStates = append(resp.TransactionStates,
+				kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id, State: "PrepareAbort"})
+		}
+
+		return resp, nil, true
+	})
+	require.Contains(t, system.run(1, "doctor", "--roles", "command"), "inter-broker listener")
 }

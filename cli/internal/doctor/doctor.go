@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -143,7 +144,7 @@ func (c *checker) checkSettings(_ context.Context, d *Diagnosis) error {
 }
 
 // checkKafka checks the login, the supported requests, the permissions, the racks, the topics, the recorded schemas
-// and the open transactions.
+// and the transactions.
 func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err error) {
 	if !c.usesServer("kafka.brokers") {
 		return nil
@@ -184,6 +185,13 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 
 	if slices.ContainsFunc(missing, func(f topology.Finding) bool { return f.Level == topology.Problem }) {
 		return nil // The remaining checks would fail for the same reason.
+	}
+
+	if deployment.HasRole(c.settings, config.RoleCommand, config.RoleReact) {
+		// A trial that is never finished uses up the timeout, so the remaining checks must not wait for it.
+		trial := make(chan error)
+		go func() { trial <- txn.Try(ctx, c.client, c.settings.General.Prefix+".doctor") }()
+		defer func() { diagnosis.addProblem(<-trial) }()
 	}
 
 	admin := kadm.NewClient(c.client)
