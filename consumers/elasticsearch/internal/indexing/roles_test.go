@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/indexing"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
@@ -28,9 +30,8 @@ func urlOfUser(user, hostPort string) string {
 	return "http://" + user + ":" + rolePassword + "@" + hostPort
 }
 
-// securityFiles returns the files that define a user for each role of the guide, and one who may not refresh. Files
-// also work on a node that lacks the modules for API keys.
-func securityFiles(t *testing.T) map[string]string {
+// guideRoles returns the roles of the guide by name, and the role "stale", which may not refresh.
+func guideRoles(t *testing.T) map[string]json.RawMessage {
 	t.Helper()
 	guide, err := os.ReadFile("../../../../docs/guides/platforms.md")
 	require.NoError(t, err)
@@ -40,7 +41,14 @@ func securityFiles(t *testing.T) map[string]string {
 	var roles map[string]json.RawMessage
 	require.NoError(t, json.NewDecoder(strings.NewReader(block)).Decode(&roles))
 	roles["stale"] = json.RawMessage(strings.Replace(string(roles["api"]), `, "maintenance"`, "", 1))
+	return roles
+}
 
+// securityFiles returns the files that define a user for each of the guideRoles, and the user "admin".
+func securityFiles(t *testing.T) map[string]string {
+	t.Helper()
+	roles := guideRoles(t)
+	roles["admin"] = json.RawMessage(`{"cluster": ["all"], "indices": [{"names": ["*"], "privileges": ["all"]}]}`)
 	hash, err := bcrypt.GenerateFromPassword([]byte(rolePassword), bcrypt.DefaultCost)
 	require.NoError(t, err)
 
@@ -72,15 +80,54 @@ func startWithRoles(t *testing.T) (hostPort string) {
 	return strings.TrimPrefix(containers.Elasticsearch(t, options...).URL, "http://")
 }
 
+// connectWithKey returns a client with a new API key, which has only one of the guideRoles.
+func connectWithKey(t *testing.T, hostPort, role string) *elastic.Client {
+	t.Helper()
+	body := fmt.Sprintf(`{"name": %[1]q, "role_descriptors": {%[1]q: %s}}`, role, guideRoles(t)[role])
+	url := urlOfUser("admin", hostPort) + "/_security/api_key"
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(body))
+	require.NoError(t, err)
+	request.Header.Set("Content-Type", "application/json")
+	request.Close = true
+	response, err := http.DefaultClient.Do(request)
+	require.NoError(t, err)
+	defer response.Body.Close()
+
+	var key struct {
+		Encoded string
+		Error   json.RawMessage
+	}
+	require.NoError(t, json.NewDecoder(response.Body).Decode(&key))
+	if strings.Contains(string(key.Error), "pattern_capture") {
+		t.Skipf("this image cannot store API keys, because it lacks the module analysis-common: %s", key.Error)
+	}
+
+	require.NotEmpty(t, key.Encoded, "%s", key.Error)
+	client, err := elastic.Connect(elastic.Config{URLs: []string{"http://" + hostPort}, APIKey: key.Encoded})
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	return client
+}
+
 func TestTheRolesOfTheGuideSuffice(t *testing.T) {
-	ctx := t.Context()
 	hostPort := startWithRoles(t)
-	project, api := connect(t, urlOfUser("project", hostPort)), connect(t, urlOfUser("api", hostPort))
+	t.Run("users", func(t *testing.T) {
+		useRoles(t, func(role string) *elastic.Client { return connect(t, urlOfUser(role, hostPort)) })
+	})
+	t.Run("API keys", func(t *testing.T) {
+		useRoles(t, func(role string) *elastic.Client { return connectWithKey(t, hostPort, role) })
+	})
+}
+
+// useRoles sends the requests of the roles "project" and "api", and leaves no index behind.
+func useRoles(t *testing.T, connectAs func(role string) *elastic.Client) {
+	ctx := t.Context()
+	project, api := connectAs("project"), connectAs("api")
 
 	require.NoError(t, project.CheckAccess(ctx, true))
 	require.NoError(t, api.CheckAccess(ctx, false))
 	assert.ErrorIs(t, api.CheckAccess(ctx, true), event.ErrConfig)
-	assert.ErrorContains(t, connect(t, urlOfUser("stale", hostPort)).CheckAccess(ctx, false), `"maintenance"]`)
+	assert.ErrorContains(t, connectAs("stale").CheckAccess(ctx, false), `"maintenance"]`)
 
 	s := newSide(t, pgtest.URL(t), project, searchtest.Sales(t), listing.Options{Search: []string{"lines.name"}})
 	s.Put("a", blue("ada"))
