@@ -75,6 +75,7 @@ func parseFlags(args []string) (measure.Config, error) {
 		Root:     root,
 		Parts:    append(measure.Parts(), partReport),
 		Programs: measure.Programs(),
+		Backlogs: results.Backlogs(),
 		Rates:    []int{1000, 100, 10},
 		Brokers:  os.Getenv("CQRSFLOW_KAFKA_BROKERS"),
 		Postgres: os.Getenv("CQRSFLOW_POSTGRES_URL"),
@@ -82,6 +83,7 @@ func parseFlags(args []string) (measure.Config, error) {
 	flags := flag.NewFlagSet("benchmarks", flag.ExitOnError)
 	choiceFlag(flags, &cfg.Parts, "parts")
 	choiceFlag(flags, &cfg.Programs, "programs")
+	choiceFlag(flags, &cfg.Backlogs, "backlogs")
 	flags.StringVar(&cfg.ResultsFile, "results", filepath.Join(root, report.ResultsFile),
 		"the `file` to which each measurement is appended")
 	flags.IntVar(&cfg.Rounds, "rounds", 2, "how often each program is timed; every second round has the reverse order")

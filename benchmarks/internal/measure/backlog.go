@@ -1,10 +1,13 @@
 package measure
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/benchmarks/internal/results"
 )
@@ -15,9 +18,16 @@ const (
 	latePaymentDelay   = 100_000
 )
 
-// backlogs measures both kinds of backlog for the exactly-once programs.
+var backlogWorkloads = map[string]workload{
+	results.PromptPayments:          {paymentDelay: promptPaymentDelay},
+	results.LatePayments:            {paymentDelay: latePaymentDelay},
+	results.PromptPaymentsWithUUIDs: {paymentDelay: promptPaymentDelay, hasUUIDs: true},
+	results.LatePaymentsWithUUIDs:   {paymentDelay: latePaymentDelay, hasUUIDs: true},
+}
+
+// backlogs measures the selected kinds of backlog for the exactly-once programs.
 func (b *bench) backlogs(ctx context.Context) error {
-	for _, kind := range []string{results.PromptPayments, results.LatePayments} {
+	for _, kind := range b.Backlogs {
 		for _, prog := range alternate(b.exactlyOnce(), b.Rounds) {
 			err := b.withPipeline(ctx, prog, results.PartBacklog, func(ctx context.Context, p *pipeline) error {
 				return p.measureBacklog(ctx, kind)
@@ -34,11 +44,8 @@ func (b *bench) backlogs(ctx context.Context) error {
 // measureBacklog publishes to the running program, because only a running JVM can be warm. Publishing takes a few
 // percent of the time that the program needs, so the program works on a backlog from the start.
 func (p *pipeline) measureBacklog(ctx context.Context, kind string) error {
-	load := workload{events: p.Backlog, paymentDelay: promptPaymentDelay}
-	if kind == results.LatePayments {
-		load.paymentDelay = latePaymentDelay
-	}
-
+	load := backlogWorkloads[kind]
+	load.events = p.Backlog
 	warmUp, err := p.warmForBacklog(ctx)
 	if err != nil {
 		return err
@@ -65,16 +72,14 @@ func (p *pipeline) measureBacklog(ctx context.Context, kind string) error {
 		WarmUp:   warmUp,
 		Commands: load.events,
 		Rate:     results.Round(float64(load.events)/time.Since(began).Seconds(), 0),
-		CPU:      map[string]float64{},
+		CPU:      p.cpuPerCommand(before, load.events),
 		Indexes:  listIndexes + historyIndexes,
 	}
-	for name, total := range p.cpuTimes() {
-		result.CPU[name] = results.Round(float64((total-before[name]).Microseconds())/float64(load.events), 1)
-	}
-
-	// Without the program, nothing can complete the rows after the time has been taken.
-	p.kill()
-	if err := p.verifyRows(ctx); err != nil {
+	if err := p.verifyRowsAfter(ctx, func() error {
+		took, err := p.awaitSnapshots(ctx)
+		result.SnapshotSeconds = results.Round(took.Seconds(), 1)
+		return err
+	}); err != nil {
 		return err
 	}
 
@@ -85,9 +90,37 @@ func (p *pipeline) measureBacklog(ctx context.Context, kind string) error {
 		return fmt.Errorf("the tables had %d indexes before the backlog, and %d after it", result.Indexes, after)
 	}
 
-	log.Printf("%s, %s payments: %.0f commands per second; CPU time in µs: %v",
-		p.program.name, kind, result.Rate, result.CPU)
+	log.Printf("%s, %s payments: %.0f commands per second; CPU time in µs: %v; snapshots for another %.1f s",
+		p.program.name, kind, result.Rate, result.CPU, result.SnapshotSeconds)
 	return p.record(result)
+}
+
+// awaitSnapshots returns how long the snapshots topic goes on growing. During a backlog, cqrsflow gives priority to
+// commands, and writes most snapshots afterwards.
+func (p *pipeline) awaitSnapshots(ctx context.Context) (time.Duration, error) {
+	if p.snapshotsTopic == "" {
+		return 0, nil
+	}
+
+	const interval, quietAfter = 100 * time.Millisecond, 3 * time.Second
+	began := time.Now()
+	grewAt := began
+	for previous := int64(-1); time.Since(grewAt) < quietAfter; {
+		ends, err := p.servers.admin.ListEndOffsets(ctx, p.snapshotsTopic)
+		if err = cmp.Or(err, ends.Error(), sleep(ctx, interval)); err != nil {
+			return 0, fmt.Errorf("wait for the snapshots: %w", err)
+		}
+
+		var records int64
+		ends.Each(func(end kadm.ListedOffset) { records += end.Offset })
+		if previous >= 0 && records > previous {
+			grewAt = time.Now().Add(-interval)
+		}
+
+		previous = records
+	}
+
+	return grewAt.Sub(began), nil
 }
 
 // process publishes a workload at once, and waits for its rows.

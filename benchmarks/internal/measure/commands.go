@@ -2,6 +2,9 @@ package measure
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"iter"
 	"strconv"
@@ -32,7 +35,7 @@ const (
 // command places or pays an order.
 type command struct {
 	id string
-	// order is "<series>-<number>".
+	// order is "<series>-<number>", or a UUID that ends with the number.
 	order  string
 	number int
 	// version is the version of the event that the command must produce, or rejected. Only payments are rejected.
@@ -40,8 +43,20 @@ type command struct {
 }
 
 func newCommand(kind, series string, number int, version int64) command {
-	order := series + "-" + strconv.Itoa(number)
+	return commandFor(kind, series+"-"+strconv.Itoa(number), number, version)
+}
+
+func commandFor(kind, order string, number int, version int64) command {
 	return command{id: kind + "-" + order, order: order, number: number, version: version}
+}
+
+// newCommandWithUUID is like newCommand. The ID of the order looks random, but its last 32 bits are the number, from
+// which verifyRows derives the customer.
+func newCommandWithUUID(kind, series string, number int, version int64) command {
+	hash := sha256.Sum256([]byte(series + "-" + strconv.Itoa(number)))
+	binary.BigEndian.PutUint32(hash[12:], uint32(number))
+	id := hex.EncodeToString(hash[:16])
+	return commandFor(kind, id[:8]+"-"+id[8:12]+"-"+id[12:16]+"-"+id[16:20]+"-"+id[20:], number, version)
 }
 
 // workload describes a series of orders, each of which is placed and paid.
@@ -52,9 +67,15 @@ type workload struct {
 	paymentDelay int
 	// hasMistakes adds payments that must be rejected: one in ten orders is paid too early, and one in ten twice.
 	hasMistakes bool
+	hasUUIDs    bool
 }
 
 func (w workload) commands(series string) iter.Seq[command] {
+	newCommand := newCommand
+	if w.hasUUIDs {
+		newCommand = newCommandWithUUID
+	}
+
 	return func(yield func(command) bool) {
 		orders := w.events / 2
 		var step []command

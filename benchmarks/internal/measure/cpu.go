@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/cqrsflow/cqrsflow/benchmarks/internal/results"
 )
 
 // clockTick is the unit of CPU times in /proc. See proc_pid_stat(5).
@@ -54,6 +56,16 @@ func (p *pipeline) cpuTimes() map[string]time.Duration {
 	})
 
 	return times
+}
+
+// cpuPerCommand returns the CPU times since an earlier reading, in µs for each command.
+func (p *pipeline) cpuPerCommand(before map[string]time.Duration, commands int) map[string]float64 {
+	micros := map[string]float64{}
+	for name, total := range p.cpuTimes() {
+		micros[name] = results.Round(float64((total-before[name]).Microseconds())/float64(commands), 1)
+	}
+
+	return micros
 }
 
 // compilerThread identifies a thread of a JVM's just-in-time compilers.

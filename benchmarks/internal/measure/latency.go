@@ -52,11 +52,13 @@ func (p *pipeline) measureLatencies(ctx context.Context) error {
 			duration += p.Turn / 2 // for more samples
 		}
 
+		before, sentBefore := p.cpuTimes(), p.placed+p.paid
 		latencies, err := p.timeCommands(ctx, rate, p.Turn/10, duration)
 		if err != nil {
 			return err
 		}
 
+		cpu := p.cpuPerCommand(before, p.placed+p.paid-sentBefore)
 		if err := p.verifyRows(ctx); err != nil {
 			return err
 		}
@@ -64,14 +66,15 @@ func (p *pipeline) measureLatencies(ctx context.Context) error {
 		if latencies == nil {
 			log.Printf("%s cannot keep up with %d per second", p.program.name, rate)
 		} else {
-			log.Printf("%s at %d per second: median %.1f ms, p99 %.1f ms",
-				p.program.name, rate, results.Percentile(latencies, 50), results.Percentile(latencies, 99))
+			log.Printf("%s at %d per second: median %.1f ms, p99 %.1f ms; CPU time in µs: %v",
+				p.program.name, rate, results.Percentile(latencies, 50), results.Percentile(latencies, 99), cpu)
 		}
 
 		if err := p.record(results.Result{
 			Figure:    results.Figure{Part: results.PartLatency, Case: strconv.Itoa(rate), Program: p.program.name},
 			Flags:     p.flags(p.program),
 			WarmUp:    warmUp,
+			CPU:       cpu,
 			IsBehind:  latencies == nil,
 			Latencies: latencies,
 		}); err != nil {

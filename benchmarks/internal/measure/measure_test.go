@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"testing"
@@ -32,6 +33,21 @@ func TestEachCommandHasTheVersionThatTheRulesGiveIt(t *testing.T) {
 	for order, version := range versions {
 		assert.EqualValues(t, paid, version, order)
 	}
+}
+
+func TestUUIDsAreDistinctAndUnordered(t *testing.T) {
+	var orders, payments []string
+	for c := range (workload{events: 200, paymentDelay: 5, hasUUIDs: true}).commands("s") {
+		assert.Regexp(t, fmt.Sprintf(`^\w{8}(-\w{4}){3}-\w{4}%08x$`, c.number), c.order)
+		if c.version == placed {
+			orders = append(orders, c.order)
+		} else {
+			payments = append(payments, c.order)
+		}
+	}
+
+	assert.Equal(t, orders, payments)
+	assert.False(t, slices.IsSorted(orders))
 }
 
 func TestAuditFindsEachFault(t *testing.T) {

@@ -31,6 +31,8 @@ type program struct {
 // layout names the topics and the tables of a running program.
 type layout struct {
 	commandsTopic, eventsTopic string
+	// snapshotsTopic is empty for the peers, which publish their states together with their events.
+	snapshotsTopic string
 	// list has the columns id and version. orders has the same rows, and also customer, status and total.
 	list, orders string
 	// history has the column stream. streamFilter is the condition with which its primary key finds a stream.
@@ -109,12 +111,13 @@ func prepareCqrsflow(ctx context.Context, p *pipeline) (layout, error) {
 
 	schema := strings.ReplaceAll(p.prefix, "-", "_")
 	return layout{
-		commandsTopic: p.prefix + ".order.commands",
-		eventsTopic:   p.prefix + ".order.events",
-		list:          schema + "_orders_v1.states",
-		orders:        schema + "_views.orders",
-		history:       schema + "_history_v1.events",
-		streamFilter:  "aggregate = 'order'",
+		commandsTopic:  p.prefix + ".order.commands",
+		eventsTopic:    p.prefix + ".order.events",
+		snapshotsTopic: p.prefix + ".order.snapshots",
+		list:           schema + "_orders_v1.states",
+		orders:         schema + "_views.orders",
+		history:        schema + "_history_v1.events",
+		streamFilter:   "aggregate = 'order'",
 	}, nil
 }
 

@@ -84,11 +84,24 @@ func (p *pipeline) awaitIndexes(ctx context.Context) error {
 
 // verifyRows checks that each order has the right row, and that the history has one row for each accepted command.
 func (p *pipeline) verifyRows(ctx context.Context) error {
+	return p.verifyRowsAfter(ctx, func() error { return nil })
+}
+
+// verifyRowsAfter calls wait, and then checks the rows that the tables had before that call.
+func (p *pipeline) verifyRowsAfter(ctx context.Context, wait func() error) error {
 	conn, err := pgx.Connect(ctx, p.database.String()) // p.db does not scan tables
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close(ctx) }()
+
+	if _, err := conn.Exec(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT"); err != nil {
+		return err
+	}
+
+	if err := wait(); err != nil {
+		return err
+	}
 
 	type counts struct{ Orders, Placed, Paid, Events int }
 	var got counts
@@ -97,7 +110,8 @@ func (p *pipeline) verifyRows(ctx context.Context) error {
 			count(*) FILTER (WHERE is_right AND version = 2 AND status = 'paid'),
 			(SELECT count(*) FROM `+p.history+`)
 		FROM (SELECT version, lower(status) AS status,
-			total = $1::numeric AND customer = 'c-' || split_part(id, '-', 2)::int % $2 AS is_right
+			total = $1::numeric AND customer = 'c-' || CASE length(id)
+				WHEN 36 THEN ('x' || right(id, 8))::bit(32)::int ELSE split_part(id, '-', 2)::int END % $2 AS is_right
 			FROM `+p.orders+` OFFSET 0) orders`,
 		orderTotal, customers).Scan(&got.Orders, &got.Placed, &got.Paid, &got.Events)
 	if err != nil {

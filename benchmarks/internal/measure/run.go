@@ -41,6 +41,7 @@ type Config struct {
 	ResultsFile string
 	Parts       []string
 	Programs    []string
+	Backlogs    []string
 
 	// Brokers and Postgres are the addresses of the servers. If one is empty, the server is started in Docker.
 	Brokers, Postgres string

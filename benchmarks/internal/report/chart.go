@@ -75,7 +75,7 @@ func (p *panel) addGroup(title string, f figures, name string, newBar func(round
 func (f figures) chart() string {
 	f = f.brokers(1)
 	backlog := panel{title: "A backlog, from the topic to the rows", note: "Commands per second; more is better"}
-	for _, kind := range backlogKinds {
+	for _, kind := range results.Backlogs() {
 		backlog.addGroup(backlogTitles[kind], f.part(results.PartBacklog), kind, func(rounds figures) bar {
 			return bar{value: rounds.meanRate(), label: roundedRate(rounds.meanRate())}
 		})

@@ -21,12 +21,11 @@ var titles = map[string]string{
 	results.Sarama:       "By hand on sarama",
 }
 
-// backlogKinds are in the order in which they are shown.
-var backlogKinds = []string{results.PromptPayments, results.LatePayments}
-
 var backlogTitles = map[string]string{
-	results.PromptPayments: "Prompt payments",
-	results.LatePayments:   "Late payments, so that each row is written twice",
+	results.PromptPayments:          "Prompt payments",
+	results.LatePayments:            "Late payments, so that each row is written twice",
+	results.PromptPaymentsWithUUIDs: "Prompt payments, with random UUIDs",
+	results.LatePaymentsWithUUIDs:   "Late payments, with random UUIDs",
 }
 
 func (f figures) where(keep func(results.Result) bool) figures {
@@ -79,6 +78,16 @@ func (f figures) meanRate() float64 {
 	var sum float64
 	for _, r := range f {
 		sum += r.Rate
+	}
+
+	return sum / float64(len(f))
+}
+
+// meanRateWithSnapshots is like meanRate, if each round lasts until its snapshots are written.
+func (f figures) meanRateWithSnapshots() float64 {
+	var sum float64
+	for _, r := range f {
+		sum += float64(r.Commands) / (float64(r.Commands)/r.Rate + r.SnapshotSeconds)
 	}
 
 	return sum / float64(len(f))

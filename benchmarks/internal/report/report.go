@@ -33,13 +33,14 @@ var tables = map[string]func(figures) string{
 	"table":         figures.tableOfEvents,
 	"backlogs":      figures.backlogRounds,
 	"latencies":     figures.latencyRounds,
+	"cpu":           figures.everydayCPU,
 	"environment":   figures.environments,
 }
 
-// Summary returns the main tables as Markdown. It omits those that have no results.
+// Summary returns the tables as Markdown. It omits those that have no results.
 func Summary(measured []results.Result) string {
 	var summary strings.Builder
-	for _, name := range []string{"", "three-brokers", "queries", "table"} {
+	for _, name := range []string{"", "backlogs", "latencies", "cpu", "queries", "table"} {
 		if text := tables[name](measured); text != notMeasured {
 			summary.WriteString("\n" + text)
 		}
@@ -48,7 +49,8 @@ func Summary(measured []results.Result) string {
 	return summary.String()
 }
 
-// Write draws the chart, and replaces the tables in the pages of the repository at root.
+// Write draws the chart, and replaces the tables in the pages of the repository at root. Afterwards, ResultsFile has
+// exactly the results that they show.
 func Write(root string, measured []results.Result) error {
 	files, err := render(root, measured)
 	if err != nil {
@@ -61,7 +63,7 @@ func Write(root string, measured []results.Result) error {
 		}
 	}
 
-	return nil
+	return results.Write(filepath.Join(root, ResultsFile), measured)
 }
 
 // render returns the new text of each file, by its relative path.

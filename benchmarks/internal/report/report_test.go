@@ -46,6 +46,27 @@ func TestComparisonCombinesTheRounds(t *testing.T) {
 
 func TestAWarmUpThatHitItsLimitIsShown(t *testing.T) {
 	assert.Contains(t, sample().latencyRounds(), "60 s, not quiet (20% of a core)")
+	assert.Contains(t, sample().environments(), "the warm-up of cqrsflow hit its limit")
+}
+
+func TestSnapshotsHaveARatioOfTheirOwn(t *testing.T) {
+	round := func(program string, rate, snapshotSeconds float64) results.Result {
+		figure := results.Figure{Part: results.PartBacklog, Case: results.LatePayments, Program: program, Brokers: 1}
+		return results.Result{Figure: figure, Commands: 1000, Rate: rate, SnapshotSeconds: snapshotSeconds}
+	}
+	table := figures{round(results.Cqrsflow, 200, 3), round(results.KafkaStreams, 100, 0)}.backlogRounds()
+	assert.Contains(t, table, "| **2.00** |  |  |  |  | **1.25** with them |")
+}
+
+func TestCPUTimeIsTheMeanOfEachProcess(t *testing.T) {
+	round := func(command, project float64) results.Result {
+		return results.Result{
+			Figure: results.Figure{Part: results.PartLatency, Case: "100", Program: results.Cqrsflow, Brokers: 1},
+			CPU:    map[string]float64{"command": command, "project": project, "postgres": 9, "kafka": 9},
+		}
+	}
+	table := figures{round(1000, 400), round(2000, 600)}.everydayCPU()
+	assert.Contains(t, table, "| 100 commands per second | 1,500 + 500 | – |")
 }
 
 func TestOnlyTheTextBetweenMarkersIsReplaced(t *testing.T) {

@@ -156,25 +156,61 @@ func (f figures) backlogRounds() string {
 	f = f.part(results.PartBacklog).brokers(1)
 	table := markdown{{
 		"Payments", "Program", "Commands per second", "CPU time of the program, µs",
-		"Of PostgreSQL", "Of Kafka", "Warm-up",
+		"Of PostgreSQL", "Of Kafka", "Warm-up", "Snapshots after the last row",
 	}}
-	for _, kind := range backlogKinds {
+	for _, kind := range results.Backlogs() {
 		for _, r := range f.where(func(r results.Result) bool { return r.Case == kind }) {
-			var own []string
-			for _, name := range slices.Sorted(maps.Keys(r.CPU)) {
-				if name != "postgres" && name != "kafka" {
-					own = append(own, number(r.CPU[name]))
-				}
+			snapshots := noFigure
+			if r.SnapshotSeconds > 0 {
+				snapshots = number(r.SnapshotSeconds) + " s"
 			}
 
-			table.add(kind, titles[r.Program], number(r.Rate), strings.Join(own, " + "),
-				number(r.CPU["postgres"]), number(r.CPU["kafka"]), warmUpCell(r.WarmUp))
+			table.add(kind, titles[r.Program], number(r.Rate), figures{r}.ownCPUCell(),
+				number(r.CPU["postgres"]), number(r.CPU["kafka"]), warmUpCell(r.WarmUp), snapshots)
 		}
 
 		ours, theirs := f.rounds(results.Cqrsflow, kind), f.rounds(results.KafkaStreams, kind)
 		if len(ours) > 0 && len(theirs) > 0 {
-			table.add(kind, "**Ratio**", fmt.Sprintf("**%.2f**", ours.meanRate()/theirs.meanRate()), "", "", "", "")
+			var withSnapshots string
+			if slices.ContainsFunc(ours, func(r results.Result) bool { return r.SnapshotSeconds > 0 }) {
+				withSnapshots = fmt.Sprintf("**%.2f** with them", ours.meanRateWithSnapshots()/theirs.meanRate())
+			}
+
+			ratio := fmt.Sprintf("**%.2f**", ours.meanRate()/theirs.meanRate())
+			table.add(kind, "**Ratio**", ratio, "", "", "", "", withSnapshots)
 		}
+	}
+
+	return table.text()
+}
+
+// ownCPUCell shows the mean CPU time of each process of a program, in the order of their names.
+func (f figures) ownCPUCell() string {
+	var own []string
+	for _, name := range slices.Sorted(maps.Keys(f[0].CPU)) {
+		var sum float64
+		for _, r := range f {
+			sum += r.CPU[name]
+		}
+
+		if name != "postgres" && name != "kafka" {
+			own = append(own, number(sum/float64(len(f))))
+		}
+	}
+
+	return strings.Join(own, " + ")
+}
+
+// everydayCPU shows the CPU time of the programs at the rates of the latencies.
+func (f figures) everydayCPU() string {
+	f = f.part(results.PartLatency).brokers(1).where(func(r results.Result) bool { return len(r.CPU) > 0 })
+	table := markdown{{"CPU time of the program for each command, µs"}}
+	for _, program := range programs {
+		table[0] = append(table[0], titles[program])
+	}
+
+	for _, rate := range f.rates() {
+		table.addPerProgram(number(rateOf(rate))+" commands per second", f, rate, programs, figures.ownCPUCell)
 	}
 
 	return table.text()
@@ -232,6 +268,9 @@ func (f figures) environments() string {
 		environment := r.Environment
 		if len(r.Flags) > 0 {
 			environment += "; " + titles[r.Program] + " with `" + strings.Join(r.Flags, " ") + "`"
+		}
+		if r.WarmUp.HitLimit {
+			environment += "; the warm-up of " + titles[r.Program] + " hit its limit"
 		}
 
 		return [2]string{r.Run.Format("2006-01-02"), environment}

@@ -2,6 +2,7 @@
 package results
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,7 +37,15 @@ const (
 	PromptPayments = "prompt"
 	// LatePayments follow their orders so late that each row is written twice.
 	LatePayments = "late"
+	// In these backlogs, the IDs of the orders are random UUIDs, so each row goes to another page of an index.
+	PromptPaymentsWithUUIDs = "prompt-uuid"
+	LatePaymentsWithUUIDs   = "late-uuid"
 )
+
+// Backlogs returns the kinds of backlog, in the order in which they are measured and shown.
+func Backlogs() []string {
+	return []string{PromptPayments, LatePayments, PromptPaymentsWithUUIDs, LatePaymentsWithUUIDs}
+}
 
 // Figure identifies what was measured. The rounds of a figure are combined.
 type Figure struct {
@@ -64,6 +73,9 @@ type Result struct {
 	Rate     float64 `json:"rate,omitempty"`
 	// CPU is the CPU time per command in µs, by process and server.
 	CPU map[string]float64 `json:"cpuUs,omitempty"`
+	// SnapshotSeconds is how long cqrsflow went on writing snapshots after the last row of a backlog. Rate and CPU do
+	// not include that work.
+	SnapshotSeconds float64 `json:"snapshotSeconds,omitempty"`
 	// Indexes is the number of indexes of the list and the history during a backlog.
 	Indexes int `json:"indexes,omitempty"`
 
@@ -111,6 +123,18 @@ func Append(path string, result Result) error {
 	}
 
 	return errors.Join(json.NewEncoder(file).Encode(result), file.Close())
+}
+
+// Write replaces a file with the results.
+func Write(path string, all []Result) error {
+	var text bytes.Buffer
+	for _, result := range all {
+		if err := json.NewEncoder(&text).Encode(result); err != nil {
+			return err
+		}
+	}
+
+	return os.WriteFile(path, text.Bytes(), 0o644)
 }
 
 // Read returns the results of a file in the order of their measurement. For each figure, it returns only the rounds of
