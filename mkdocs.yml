@@ -202,7 +202,6 @@ nav:
           - benchmarks/growth.md
           - benchmarks/queries.md
           - benchmarks/release-checks.md
-          - benchmarks/pipeline.md
           - benchmarks/scaling-out.md
           - benchmarks/subscribers.md
       - Formats:

@@ -29,8 +29,8 @@ func main() {
 		},
 	}
 
-	// The benchmarks use only experiments and elasticsearch. The other features are here for their settings, so that a
-	// settings file or an environment of cqrsflow is also valid for this program.
+	// The benchmarks use only experiments. The other features are here for their settings, so that a settings file
+	// or an environment of cqrsflow is also valid for this program.
 	benchmarks.Main(append(shop.Parts(),
 		experiments.Part(),
 		elasticsearch.Part(),

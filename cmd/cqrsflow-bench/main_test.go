@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -62,40 +61,15 @@ func startKafka(t *testing.T) []string {
 	return []string{"CQRSFLOW_KAFKA_BROKERS=" + broker.Addr()}
 }
 
-func TestBenchmarksWithChildProcesses(t *testing.T) {
+func TestQueries(t *testing.T) {
 	servers := append(startKafka(t), "CQRSFLOW_POSTGRES_URL="+pgtest.URL(t))
-
-	t.Run("queries", func(t *testing.T) {
-		code, out, errs := run(t, servers, "queries", "--orders=200", "--rounds=1", "--clients=2", "--turn=10ms",
-			"--json")
-		require.Zero(t, code, errs)
-		var report bench.QueriesReport
-		require.NoError(t, json.Unmarshal([]byte(out), &report))
-		require.Len(t, report.Results, 13)
-		assert.Equal(t, "gateway", report.Results[2].Server)
-		assert.Positive(t, report.Results[2].Ratio)
-	})
-	t.Run("pipeline", func(t *testing.T) {
-		code, out, errs := run(t, servers, "pipeline", "--orders=1500", "--rounds=1", "--json")
-		require.Zero(t, code, errs)
-		var report bench.PipelineReport
-		require.NoError(t, json.Unmarshal([]byte(out), &report))
-		require.Len(t, report.Runs, 2)
-		for _, measured := range report.Runs {
-			assert.Positive(t, measured.Rate)
-			assert.Positive(t, measured.ListBytes)
-			assert.Equal(t, runtime.GOOS == "linux", measured.CPU["project"] > 0)
-		}
-	})
-	t.Run("ycsb", func(t *testing.T) {
-		code, out, errs := run(t, servers, "ycsb", "--accounts=20", "--rates=200", "--zipf=1", "--turn=1s", "--json")
-		require.Zero(t, code, errs)
-		var report bench.YCSBReport
-		require.NoError(t, json.Unmarshal([]byte(out), &report))
-		require.Len(t, report.Turns, 2)
-		assert.True(t, report.Turns[1].Killed)
-		assert.Positive(t, report.Turns[1].P50Ms)
-	})
+	code, out, errs := run(t, servers, "queries", "--orders=200", "--rounds=1", "--clients=2", "--turn=10ms", "--json")
+	require.Zero(t, code, errs)
+	var report bench.QueriesReport
+	require.NoError(t, json.Unmarshal([]byte(out), &report))
+	require.Len(t, report.Results, 13)
+	assert.Equal(t, "gateway", report.Results[2].Server)
+	assert.Positive(t, report.Results[2].Ratio)
 }
 
 func TestBench(t *testing.T) {
@@ -159,28 +133,12 @@ func TestBenchUsage(t *testing.T) {
 			code: 2,
 			err:  "CQRSFLOW_POSTGRES_URL",
 		},
-		"no Elasticsearch": {
-			args: []string{
-				"pipeline", "--search", "--kafka-brokers", "a:1", "--postgres-url", "postgres://a:1/d",
-				"--data", nowhere,
-			},
-			code: 2,
-			err:  "CQRSFLOW_ELASTICSEARCH_URL",
-		},
 		"Postgres is away": {
 			args: []string{
 				"queries", "--kafka-brokers", cluster.ListenAddrs()[0], "--postgres-url", "postgres://127.0.0.1:1/d",
 			},
 			code: 1,
 			err:  "127.0.0.1",
-		},
-		"search, no rows": {
-			args: []string{
-				"pipeline", "--search", "--kafka-brokers", "a:1", "--elasticsearch-url", "http://127.0.0.1:1",
-				"--data", nowhere,
-			},
-			code: 2,
-			err:  "CQRSFLOW_POSTGRES_URL",
 		},
 		"less than none": {
 			args: []string{"commands", "--partitions=-1", "--kafka-brokers", "a:1"},

@@ -28,21 +28,16 @@ type backlog struct {
 	*sandbox
 	names  pg.Names
 	orders int
-	// paymentDelay is the number of orders that are placed between an order and its payment.
-	paymentDelay int
 	// lastOrders contains the last order of each partition.
 	lastOrders []string
 	// processes are the running processes, by name.
 	processes map[string]*process
 }
 
-// resultTables are the tables in which a backlog ends.
-type resultTables struct {
-	// list and history are quoted names.
-	list, history string
-}
+// paymentDelay is the number of orders that are placed between an order and its payment.
+const paymentDelay = 1000
 
-func publishBacklog(ctx context.Context, s *sandbox, orders, paymentDelay int) (*backlog, error) {
+func publishBacklog(ctx context.Context, s *sandbox, orders int) (*backlog, error) {
 	s.env.topics = topology.TopicsOf(s.env.prefix, orderType.Name)
 	counts, err := s.env.partitionCounts(ctx)
 	if err != nil {
@@ -51,12 +46,11 @@ func publishBacklog(ctx context.Context, s *sandbox, orders, paymentDelay int) (
 
 	partitions := counts[s.env.topics.Commands]
 	b := &backlog{
-		sandbox:      s,
-		names:        pg.Names{Prefix: s.env.prefix},
-		orders:       orders,
-		paymentDelay: paymentDelay,
-		lastOrders:   make([]string, partitions),
-		processes:    map[string]*process{},
+		sandbox:    s,
+		names:      pg.Names{Prefix: s.env.prefix},
+		orders:     orders,
+		lastOrders: make([]string, partitions),
+		processes:  map[string]*process{},
 	}
 	load := &traffic{environment: s.env, Commands: Commands{Run: s.Run, Count: b.commands(), Partitions: partitions}}
 	load.source = b.source()
@@ -84,7 +78,7 @@ func (b *backlog) source() func() (wire.Command, proto.Message) {
 
 	var placed, paid int
 	return func() (wire.Command, proto.Message) {
-		if placed == b.orders || placed > paid+b.paymentDelay {
+		if placed == b.orders || placed > paid+paymentDelay {
 			paid++
 			return commandFor(paid, &orderv1.PayOrder{})
 		}
@@ -113,106 +107,38 @@ func (b *backlog) stopProcesses() {
 	clear(b.processes)
 }
 
-func (b *backlog) models() []readmodel.Indexed {
-	return []readmodel.Indexed{b.db.listModel(), consumerserver.HistoryProjection().Model.(readmodel.Indexed)}
-}
-
-func (b *backlog) tablesOf(version int) resultTables {
-	return resultTables{
-		list:    pgx.Identifier{b.names.Version("orders", version), "states"}.Sanitize(),
-		history: pgx.Identifier{b.names.Version("history", version), "events"}.Sanitize(),
-	}
-}
-
-// measureLive starts the processor when the empty read models have all their indexes.
-func (b *backlog) measureLive(ctx context.Context, hasSearch bool) (PipelineRun, error) {
+// process fills the list and the history. It starts the processor when their empty tables have all their indexes.
+func (b *backlog) process(ctx context.Context) error {
 	if err := b.runRole(ctx, "project"); err != nil {
-		return PipelineRun{}, err
+		return err
 	}
 
-	for _, model := range b.models() {
+	history := consumerserver.HistoryProjection().Model.(readmodel.Indexed)
+	for _, model := range []readmodel.Indexed{b.db.listModel(), history} {
 		const exists = `SELECT EXISTS (SELECT FROM pg_indexes WHERE schemaname = $1 AND indexname = $2)`
 		for index := range model.Indexes() {
 			if err := b.await(ctx, exists, b.names.Version(model.Name(), 1), index); err != nil {
-				return PipelineRun{}, err
-			}
-		}
-	}
-
-	return b.measure(ctx, liveRun, b.tablesOf(1), func() error {
-		if err := b.runRole(ctx, "command"); err != nil || !hasSearch {
-			return err
-		}
-
-		const isIndexed = `SELECT coalesce(sum(command_offset + 1), 0) = $1 FROM {meta}.checkpoints
-			WHERE consumer = 'orders_search'`
-		return b.await(ctx, isIndexed, b.commands())
-	})
-}
-
-// measureRebuild rebuilds all read models after measureLive. A version becomes active only when it has its indexes.
-func (b *backlog) measureRebuild(ctx context.Context) (PipelineRun, error) {
-	b.processes["command"].close()
-	delete(b.processes, "command")
-	store, err := consumerserver.OpenStore(ctx, b.db.settings(b.env.prefix), b.Logger)
-	if err != nil {
-		return PipelineRun{}, err
-	}
-	defer store.Close()
-
-	b.db.checkpoint(ctx)
-	return b.measure(ctx, rebuildRun, b.tablesOf(2), func() error {
-		for _, model := range b.models() {
-			versions, err := store.Versions(model)
-			if err != nil {
-				return err
-			}
-
-			if _, _, err := versions.Begin(ctx); err != nil {
 				return err
 			}
 		}
-
-		return b.await(ctx, `SELECT bool_and(active_version = 2) FROM {meta}.consumers`)
-	})
-}
-
-// measure times work, and the wait until the last rows of all partitions can be read. Then it checks the tables.
-func (b *backlog) measure(
-	ctx context.Context, name string, tables resultTables, work func() error,
-) (PipelineRun, error) {
-	b.Progress(name, 0, 1)
-	before := readUsage(b.processes)
-	began := time.Now()
-	if err := work(); err != nil {
-		return PipelineRun{}, err
 	}
 
+	if err := b.runRole(ctx, "command"); err != nil {
+		return err
+	}
+
+	tableOf := func(model, table string) string { return pgx.Identifier{b.names.Version(model, 1), table}.Sanitize() }
 	for _, lastRows := range []string{
-		tables.list + ` WHERE id = ANY ($1)`,
-		tables.history + ` WHERE stream = ANY ($1) AND aggregate = 'order'`,
+		tableOf("orders", "states") + ` WHERE id = ANY ($1)`,
+		tableOf("history", "events") + ` WHERE stream = ANY ($1) AND aggregate = 'order'`,
 	} {
 		query := `SELECT count(*) = cardinality($1::text[]) FROM ` + lastRows + ` AND version = 2`
 		if err := b.await(ctx, query, b.lastOrders); err != nil {
-			return PipelineRun{}, err
+			return err
 		}
 	}
 
-	run := PipelineRun{Name: name, Rate: rate(b.commands(), time.Since(began))}
-	run.CPU = readUsage(b.processes).perCommand(before, b.commands())
-	b.Progress(name, 1, 1)
-
-	var paid, events int
-	err := b.db.Store.Pool().QueryRow(ctx, `SELECT
-		(SELECT count(*) FROM `+tables.list+` WHERE version = 2), (SELECT count(*) FROM `+tables.history+`),
-		pg_total_relation_size($1::text::regclass) / $3, pg_total_relation_size($2::text::regclass) / $3`,
-		tables.list, tables.history, b.commands()).Scan(&paid, &events, &run.ListBytes, &run.HistoryBytes)
-	if err == nil && (paid != b.orders || events != b.commands()) {
-		err = fmt.Errorf("%s: there are %d paid orders and %d events, but there should be %d and %d",
-			name, paid, events, b.orders, b.commands())
-	}
-
-	return run, err
+	return nil
 }
 
 // await waits until a query returns true. The query is planned each time, because the tables grow.

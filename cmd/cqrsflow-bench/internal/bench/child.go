@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -21,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
-// A benchmark that measures or kills single roles runs them as child processes. A child gets the arguments and the
+// A benchmark that measures single roles runs them as child processes. A child gets the arguments and the
 // environment of its parent, so it finds the same servers, and a childSpec in a hidden flag.
 
 // childSpec describes the role that a child process runs.
@@ -44,15 +43,14 @@ type process struct {
 	// url is the address of a role's HTTP server.
 	url string
 	// stop asks the process to end.
-	stop     context.CancelFunc
-	ended    chan struct{}
-	isKilled atomic.Bool
+	stop  context.CancelFunc
+	ended chan struct{}
 }
 
 // stopTimeout is how long a process may take to end before it is killed.
 const stopTimeout = 20 * time.Second
 
-// start starts a program. If it ends by itself, the measurement fails. The caller must call close or kill.
+// start starts a program. If it ends by itself, the measurement fails. The caller must call close.
 func (s *sandbox) start(ctx context.Context, name string, args []string, stdout io.Writer) (*process, error) {
 	ctx, stop := context.WithCancel(ctx)
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // it is this program
@@ -76,7 +74,7 @@ func (s *sandbox) start(ctx context.Context, name string, args []string, stdout 
 	go func() {
 		defer close(p.ended)
 		_ = cmd.Wait() // ProcessState has the result
-		if ctx.Err() == nil && !p.isKilled.Load() {
+		if ctx.Err() == nil {
 			s.fail(fmt.Errorf("the process %s has ended early: %s", name, cmd.ProcessState))
 		}
 	}()
@@ -122,13 +120,6 @@ func (s *sandbox) startRole(ctx context.Context, role string) (*process, error) 
 func (p *process) close() {
 	p.stop()
 	<-p.ended
-}
-
-// kill ends the process as a crash would.
-func (p *process) kill() {
-	p.isKilled.Store(true)
-	_ = p.cmd.Process.Kill() // fails only if the process has already ended
-	p.close()
 }
 
 // runChild runs the role in f.Child, until a signal arrives or the parent ends. It prints its URL when it is ready.

@@ -18,18 +18,13 @@ import (
 type benchCmd struct {
 	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, compared with a bare transaction loop. With --latency or --rate, measure their latency instead."`
 	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a table of events with an outbox."`
-	Pipeline benchPipelineCmd `cmd:"" help:"Measure a backlog from the commands topic to the list and the history, and a rebuild of both."`
 	Queries  benchQueriesCmd  `cmd:"" help:"Measure queries of a list over HTTP, against a pgx handler on the same rows."`
-	YCSB     benchYCSBCmd     `cmd:"" name:"ycsb" help:"Measure YCSB-T: transfers between two accounts, from Kafka to Kafka, with one kill."`
 }
 
 // Grammar returns the kong grammar of cqrsflow-bench.
 func Grammar(prog *program.Program) any {
-	allServers := subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch")
 	return &benchCmd{
-		Pipeline: benchPipelineCmd{Settings: allServers},
 		Queries:  benchQueriesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		YCSB:     benchYCSBCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
 		Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 	}

@@ -169,14 +169,13 @@ func (c *benchQueriesCmd) measure(ctx context.Context, s *sandbox) (results []Qu
 
 // fillList creates the rows of paid orders. It leaves nothing for autovacuum to do during the measurement.
 func fillList(ctx context.Context, s *sandbox, orders int) (*backlog, error) {
-	const paymentDelay, hasSearch = 1000, false
-	b, err := publishBacklog(ctx, s, orders, paymentDelay)
+	b, err := publishBacklog(ctx, s, orders)
 	if err != nil {
 		return nil, err
 	}
 	defer b.stopProcesses()
 
-	if _, err := b.measureLive(ctx, hasSearch); err != nil {
+	if err := b.process(ctx); err != nil {
 		return nil, err
 	}
 

@@ -2,7 +2,6 @@ package bench
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -47,14 +46,11 @@ func readUsage(processes map[string]*process) cpuUsage {
 
 // serverName returns the server to which a process belongs, or "".
 func serverName(command string, args []string) string {
-	isElasticsearch := func(arg string) bool { return strings.HasSuffix(arg, ".bootstrap.Elasticsearch") }
 	switch {
 	case command == "postgres":
 		return "postgres"
 	case slices.Contains(args, "kafka.Kafka"):
 		return "kafka"
-	case slices.ContainsFunc(args, isElasticsearch):
-		return "elasticsearch"
 	default:
 		return ""
 	}
