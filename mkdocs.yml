@@ -195,15 +195,7 @@ nav:
       - reference/security.md
       - reference/gateway.md
       - reference/personal-data.md
-      - Benchmarks:
-          - benchmarks/README.md
-          - benchmarks/peers.md
-          - benchmarks/failover.md
-          - benchmarks/growth.md
-          - benchmarks/queries.md
-          - benchmarks/release-checks.md
-          - benchmarks/scaling-out.md
-          - benchmarks/subscribers.md
+      - performance.md
       - Formats:
           - format/README.md
           - format/assignment.md

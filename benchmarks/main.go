@@ -3,7 +3,7 @@
 //
 //	go run -C benchmarks .
 //
-// docs/benchmarks/peers.md describes the method, and the flag -help lists the options.
+// README.md in this folder describes the method, and the flag -help lists the options.
 package main
 
 import (

@@ -17,7 +17,6 @@ import (
 // BenchmarkLogin measures how long a login over HTTP takes in addition to its password hash, one login at a time. After
 // each login, this process computes a hash with the same parameters, so a busy machine slows down both. Logins before
 // the measurement warm up the servers.
-// docs/benchmarks has the method and the results.
 func BenchmarkLogin(b *testing.B) {
 	b.Run("servers", func(b *testing.B) {
 		g := newIdentitySystem(b)

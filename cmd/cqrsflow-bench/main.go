@@ -1,5 +1,5 @@
 // Command cqrsflow-bench measures cqrsflow on real servers, against bare loops that do the same I/O.
-// `cqrsflow-bench --help` lists the benchmarks, and docs/benchmarks/README.md describes the method and the results.
+// `cqrsflow-bench --help` lists the benchmarks, and benchmarks/README.md describes the method.
 package main
 
 import (

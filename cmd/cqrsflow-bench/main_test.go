@@ -162,7 +162,7 @@ func TestBenchUsage(t *testing.T) {
 
 // People copy the commands of the benchmarks from their page. Their flags exist.
 func TestDocumentedBenchmarks(t *testing.T) {
-	text, err := os.ReadFile("../../docs/benchmarks/README.md")
+	text, err := os.ReadFile("../../benchmarks/README.md")
 	commands := regexp.MustCompile(`(?m)^\$ cqrsflow-bench ([^#\n]*)`).FindAllStringSubmatch(string(text), -1)
 	if err != nil || len(commands) == 0 {
 		t.Fatalf("no commands: %v", err)

@@ -34,7 +34,7 @@ const (
 	tieredTimeout    = 5 * time.Minute
 )
 
-// The broker has deleted its local copies of all events. The results are in docs/benchmarks/growth.md.
+// The broker has deleted its local copies of all events. The results are in docs/performance.md.
 func TestTieredStorage(t *testing.T) {
 	servers := harness.Servers{Brokers: tieredKafka(t).Brokers[0], Postgres: containers.Postgres(t).URL}
 	s := harness.NewSystem(t, servers, fmt.Sprint("CQRSFLOW_PARTITIONS=", tieredPartitions))

@@ -1,7 +1,7 @@
 //go:build full
 
 // Package scaleout_test measures how the work and the rate change with the number of command processors. Each process
-// is limited to a tenth of a core, so that a small machine can stand in for several (docs/benchmarks/scaling-out.md).
+// is limited to a tenth of a core, so that a small machine can stand in for several (docs/performance.md).
 package scaleout_test
 
 import (

@@ -10,7 +10,7 @@ import (
 
 // The table of figures is written once, in figuresSource. Other pages copy it between the same markers.
 const (
-	figuresSource = "docs/benchmarks/README.md"
+	figuresSource = "docs/performance.md"
 	figuresBegin  = "\n<!-- figures -->\n"
 	figuresEnd    = "\n<!-- /figures -->\n"
 )

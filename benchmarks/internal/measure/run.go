@@ -2,7 +2,7 @@
 // commands as any Kafka client would, and watches the rows arrive in PostgreSQL.
 //
 // Only one program exists at a time. Each measurement has new topics, a new database and a new process, and ends with
-// a check of the rows. See docs/benchmarks/peers.md.
+// a check of the rows. See benchmarks/README.md.
 package measure
 
 import (

@@ -15,12 +15,12 @@ import (
 // These paths are relative to the root of the repository.
 const (
 	// ResultsFile contains the results that the documentation shows.
-	ResultsFile = "docs/benchmarks/results.jsonl"
-	chartFile   = "docs/benchmarks/chart.svg"
+	ResultsFile = "benchmarks/results.jsonl"
+	chartFile   = "docs/comparison.svg"
 )
 
 // pages may contain tables.
-var pages = []string{"README.md", "docs/benchmarks/README.md", "docs/benchmarks/peers.md"}
+var pages = []string{"README.md", "docs/performance.md"}
 
 // markers matches a table in a page, from "<!-- figures -->" or "<!-- figures: NAME -->" to "<!-- /figures -->".
 var markers = regexp.MustCompile(`(?ms)^(<!-- figures(?:: ([\w-]+))? -->)$.*?^<!-- /figures -->$`)

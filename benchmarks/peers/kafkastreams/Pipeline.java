@@ -11,7 +11,7 @@ import org.apache.kafka.streams.state.Stores;
 
 /**
  * The pipeline on Kafka Streams. It decides the commands exactly once, and deduplicates them by their IDs. Two
- * consumers write the events and the orders to PostgreSQL in batches. See docs/benchmarks/peers.md.
+ * consumers write the events and the orders to PostgreSQL in batches. See benchmarks/README.md.
  *
  * <p>The arguments are the brokers, a JDBC URL, the prefix of the topics, and then any settings of Kafka Streams as
  * NAME=VALUE. The topics and the tables must exist. The program runs until it is killed.

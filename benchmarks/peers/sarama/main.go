@@ -2,7 +2,7 @@
 // store with a compacted topic behind it. Records are sent without waiting, and the offset of a command is committed
 // once its records are acknowledged. Two more consumer groups write the rows in batches.
 //
-// It delivers events at least once. See docs/benchmarks/peers.md.
+// It delivers events at least once. See benchmarks/README.md.
 package main
 
 import (

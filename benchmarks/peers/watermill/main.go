@@ -3,7 +3,7 @@
 // event and the outcome. Each partition has one message in flight at a time, so SQL cannot be batched, and only more
 // partitions add concurrency.
 //
-// It delivers events at least once. See docs/benchmarks/peers.md.
+// It delivers events at least once. See benchmarks/README.md.
 package main
 
 import (

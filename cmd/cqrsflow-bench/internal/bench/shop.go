@@ -67,7 +67,7 @@ func RunShop(ctx context.Context, cfg Shop) (*ShopReport, error) {
 	}
 
 	if !inputs.SynchronousStandby && slices.Contains(cfg.Contenders, tableContender) {
-		cfg.Logger.Warn(noStandbyWarning, "see", "docs/benchmarks/postgres.sh")
+		cfg.Logger.Warn(noStandbyWarning, "see", "benchmarks/postgres.sh")
 	}
 
 	var all []*results

@@ -2,7 +2,7 @@
 # Runs a PostgreSQL primary with a synchronous standby in the foreground, for `cqrsflow-bench shop`. It prints the URL of
 # the primary when the standby is in sync, and removes all data when it is stopped. Local users need no password.
 #
-#   docs/benchmarks/postgres.sh [PORT]
+#   benchmarks/postgres.sh [PORT]
 #
 # The default port is 15432. Settings: PG_BIN (the directory of initdb), TMPDIR (the place for the data; use a real disk),
 # REPLICATION_PORT (a proxy to PORT, through which the standby connects).
