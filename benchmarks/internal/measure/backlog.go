@@ -96,7 +96,7 @@ func (p *pipeline) measureBacklog(ctx context.Context, kind string) error {
 }
 
 // awaitSnapshots returns how long the snapshots topic goes on growing. During a backlog, cqrsflow gives priority to
-// commands, and writes most snapshots afterwards.
+// commands, and catches up with the snapshots when it is idle.
 func (p *pipeline) awaitSnapshots(ctx context.Context) (time.Duration, error) {
 	if p.snapshotsTopic == "" {
 		return 0, nil
