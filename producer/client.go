@@ -133,7 +133,7 @@ func WithAllStates() CommandOption {
 // nothing about earlier attempts with that ID.
 //
 // Within an application, Do fails at once with [event.ErrUnavailable] if so many commands are waiting that the outcome
-// would arrive after the deadline of ctx. The commands of subscribers, and those of a [Publisher], are always published.
+// would arrive after the deadline of ctx. The commands of subscribers and of a [Publisher] are always published.
 //
 // During a rolling update, the processor may lack the command, one of its fields, its permission or an event of its
 // stream. That is no rejection: the error wraps [event.ErrUnavailable], and the next release decides a retry.

@@ -22,8 +22,8 @@ import (
 
 // BenchmarkOverload finds the highest rate that a deployment sustains, and then offers 0.8 and 3 times that rate for 30
 // seconds each. It reports the shares of refused and of late requests, and the rate of answers as a share of the
-// maximum. The CPU time of the busy process is limited, so that the clients do not compete with it. Run the benchmarks
-// with -benchtime 1x.
+// maximum. Either a command processor with a tenth of a core is the bottleneck, or one process with all roles competes
+// with the clients for the machine. Run the benchmarks with -benchtime 1x.
 func BenchmarkOverload(b *testing.B) {
 	for _, lines := range []int{1, 200} {
 		b.Run(fmt.Sprintf("processor/%d lines", lines), func(b *testing.B) {
@@ -34,7 +34,7 @@ func BenchmarkOverload(b *testing.B) {
 		})
 		b.Run(fmt.Sprintf("one process/%d lines", lines), func(b *testing.B) {
 			shop := newOverloadedShop(b)
-			shop.serve(b, 0.3, "api,command,project")
+			shop.serve(b, 0, "api,command,project")
 			shop.measure(b, 1024/min(lines, 8), shop.placeOrder(lines))
 		})
 	}
@@ -47,7 +47,8 @@ func BenchmarkOverload(b *testing.B) {
 		}
 
 		harness.Exec(b, shop.Postgres, "VACUUM ANALYZE")
-		shop.measure(b, 4, func() int { return shop.send(http.MethodGet, "/v1/orders?q=cd&facets=status,customer", "") })
+		const search = "/v1/orders?q=cd&facets=status,customer"
+		shop.measure(b, 4, func() int { return shop.send(http.MethodGet, search, "") })
 	})
 }
 
@@ -55,7 +56,7 @@ func BenchmarkOverload(b *testing.B) {
 func BenchmarkTakeoverUnderLoad(b *testing.B) {
 	shop := newOverloadedShop(b)
 	shop.serve(b, 0, "api,project")
-	doomed := shop.serve(b, 0.1, "command")
+	doomed := shop.serve(b, 0.1, "command", "--processor-instance", "doomed")
 	request := shop.placeOrder(200)
 	shop.saturate(b, 128, 10*time.Second, request)
 	highest := shop.saturate(b, 128, 10*time.Second, request)
@@ -77,14 +78,15 @@ func newOverloadedShop(b *testing.B) *overloadedShop {
 	brokers := strings.Join(containers.Kafka(b).Brokers, ",")
 	servers := harness.Servers{Brokers: brokers, Postgres: containers.Postgres(b).URL}
 	system := harness.NewSystem(b, servers, "CQRSFLOW_PARTITIONS=2")
-	transport := &http.Transport{MaxIdleConnsPerHost: 100_000}
+	const connections = 8_000 // With many more, the clients spend their time on finding free ports.
+	transport := &http.Transport{MaxConnsPerHost: connections, MaxIdleConnsPerHost: connections}
 	b.Cleanup(transport.CloseIdleConnections)
 	return &overloadedShop{System: system, client: &http.Client{Transport: transport, Timeout: time.Minute}}
 }
 
 // serve starts a process with the chart's memory limit. Unless cores is 0, its CPU time is limited, too.
-func (s *overloadedShop) serve(b *testing.B, cores float64, roles string) *harness.Limited {
-	process := s.Limited(b, 1<<30, roles)
+func (s *overloadedShop) serve(b *testing.B, cores float64, roles string, flags ...string) *harness.Limited {
+	process := s.Limited(b, 1<<30, roles, flags...)
 	process.Cores = cores
 	process.Start(b)
 	process.AwaitReady(b, 2*harness.Timeout)

@@ -103,7 +103,7 @@ func (p *processor) CheckBacklog(c *wire.Command, wait time.Duration) error {
 	}
 
 	if expected := p.backlog(c); expected > wait {
-		return &transport.OverloadError{Expected: expected, Wait: wait}
+		return &transport.OverloadError{Excess: expected - wait}
 	}
 
 	return nil

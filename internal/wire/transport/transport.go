@@ -42,18 +42,17 @@ func (PendingError) Error() string { return ErrPending.Error() }
 // Unwrap returns [ErrPending].
 func (PendingError) Unwrap() error { return ErrPending }
 
-// OverloadError means that a command was not published, because its outcome would have arrived too late. It wraps
+// OverloadError means that a command was not published, because too many others are waiting. It wraps
 // [event.ErrUnavailable].
 type OverloadError struct {
-	// Expected is how long the outcome would have taken, and Wait is how long the sender waits.
-	Expected, Wait time.Duration
+	Reason string
+	// Excess is how long it takes until a command would be admitted, unless others arrive.
+	Excess time.Duration
 }
 
-// Error names both durations.
+// Error returns the category and the reason.
 func (e *OverloadError) Error() string {
-	const precision = 100 * time.Millisecond
-	return fmt.Sprintf("%v: the command processor is overloaded: the outcome could take %v, but the sender waits %v",
-		event.ErrUnavailable, e.Expected.Round(precision), e.Wait.Round(precision))
+	return fmt.Sprintf("%v: overloaded: %s", event.ErrUnavailable, e.Reason)
 }
 
 // Unwrap returns [event.ErrUnavailable].

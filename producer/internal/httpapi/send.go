@@ -526,7 +526,7 @@ func commandProblem(id string, err error) error {
 
 // retryAfter returns the seconds after which the backlog would be short enough, unless it grows again.
 func retryAfter(overload *transport.OverloadError) string {
-	return strconv.Itoa(int(min(overload.Expected-overload.Wait, reads.MaxWait).Seconds()) + 1)
+	return strconv.Itoa(int(min(overload.Excess, reads.MaxWait).Seconds()) + 1)
 }
 
 // expectedVersion reads the headers If-Match and If-None-Match of a command. It returns nil if both are absent.

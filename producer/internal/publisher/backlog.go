@@ -1,6 +1,7 @@
 package publisher
 
 import (
+	"fmt"
 	"sync"
 	"time"
 
@@ -80,7 +81,12 @@ func (b *backlog) check(key queueKey, wait time.Duration) error {
 	}
 
 	b.demand--
-	return &transport.OverloadError{Expected: expected, Wait: wait}
+	const precision = 100 * time.Millisecond
+	return &transport.OverloadError{
+		Reason: fmt.Sprintf("the outcome could take %v, but the sender waits %v",
+			expected.Round(precision), wait.Round(precision)),
+		Excess: expected - wait,
+	}
 }
 
 // addUnstored changes the number of commands that are on their way to the broker.
@@ -112,19 +118,24 @@ func (b *backlog) decided(key queueKey, offset int64) {
 	b.queue(key).setStart(offset + 1)
 }
 
-// endLap counts the progress of the partitions in which a command has waited during the whole lap. A partition without
-// an owner makes no progress, so a takeover does not count as a slow pace. The caller must hold b.mu.
+// endLap measures the pace. The processors were busy if a partition has advanced, but has not finished the commands
+// that were waiting at the beginning of the lap. A partition without an owner does not advance, so a takeover does not
+// count as a slow pace. The caller must hold b.mu.
 func (b *backlog) endLap() {
 	var progress float64
 	var waiting int64
+	wasBusy := false
 	for _, q := range b.queues {
-		if decided := max(0, q.start-q.startOfLap); decided < q.lengthOfLap {
-			progress += float64(decided)
-		}
-
+		decided := max(0, q.start-q.startOfLap)
+		wasBusy = wasBusy || (decided > 0 && decided < q.lengthOfLap)
+		progress += float64(min(decided, q.lengthOfLap))
 		q.startOfLap = q.start
 		q.lengthOfLap = q.length()
 		waiting += q.length()
+	}
+
+	if !wasBusy {
+		progress = 0
 	}
 
 	// A processor finishes all commands that it has fetched before it fetches more. While commands arrive faster than

@@ -50,7 +50,7 @@ type Config struct {
 	// OnWaitEnd, if set, is called when Do or Enqueue stops waiting for an outcome. It receives the duration of the
 	// wait, and an error if no outcome arrived. It is called concurrently and must return quickly.
 	OnWaitEnd func(aggregate string, took time.Duration, err error)
-	// OnOverload, if set, is called when a command is refused for overload. It is called concurrently and must return quickly.
+	// OnOverload, if set, is called concurrently for each command that is shed. It must return quickly.
 	OnOverload func(aggregate string)
 	// OnOutcome, if set, is called for every outcome that the publisher reads, in order, including the outcomes of
 	// other senders. It must return quickly.
@@ -75,6 +75,8 @@ type KafkaTransport struct {
 	slots   chan struct{}
 	waiters waiters
 	backlog backlog
+	// callers is the number of calls of Admit and Do that are in progress.
+	callers atomic.Int64
 	// smallTurns and largeTurns are the semaphores of Admit.
 	smallTurns, largeTurns chan struct{}
 	// ready is closed once the publisher reads outcomes.
@@ -271,6 +273,9 @@ func (p *KafkaTransport) Do(
 	aggregate, contentType string,
 	body []byte,
 ) (wire.Outcome, error) {
+	p.callers.Add(1)
+	defer p.callers.Add(-1)
+
 	type result struct {
 		outcome wire.Outcome
 		err     error
