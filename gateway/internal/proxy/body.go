@@ -69,7 +69,7 @@ func bodyProblem(err error) *problem {
 	case errors.As(err, &rejection):
 		return rejection
 	case errors.As(err, &large):
-		return tooLarge().Because(err)
+		return tooLarge(large.Limit).Because(err)
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return tooSlow().Because(err)
 	}
@@ -86,7 +86,7 @@ func takeBody(w http.ResponseWriter, r *http.Request, maxSize int64, count func(
 	}
 
 	if r.ContentLength > maxSize {
-		return tooLarge()
+		return tooLarge(maxSize)
 	}
 
 	source := http.MaxBytesReader(w, r.Body, maxSize)

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -30,9 +31,9 @@ func denied(roles []string) *problem {
 }
 
 // tooLarge returns the 413 for a body that exceeds the route's MaxBody.
-func tooLarge() *problem {
+func tooLarge(limit int64) *problem {
 	return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large",
-		"The body is larger than the limit.")
+		fmt.Sprintf("The body is larger than the limit of %d bytes.", limit))
 }
 
 // tooSlow returns the 408 for a body that the client did not send in time.

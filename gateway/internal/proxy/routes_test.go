@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -271,7 +272,11 @@ func TestWithBodies(t *testing.T) {
 				t.Errorf("%d bytes to %s: %s", size, path, got)
 			}
 
-			f.send("POST", path, strings.Repeat(" ", int(size)+1)).expectProblem(t, 413, "request_too_large")
+			refused := f.send("POST", path, strings.Repeat(" ", int(size)+1))
+			refused.expectProblem(t, 413, "request_too_large")
+			if !strings.Contains(refused.String(), fmt.Sprintf("limit of %d bytes", size)) {
+				t.Errorf("the response does not name the limit of %d bytes: %s", size, refused)
+			}
 		}
 	}
 }

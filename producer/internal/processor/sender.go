@@ -51,8 +51,8 @@ func checkInherited(rec *kgo.Record) error {
 		return nil
 	}
 
-	return fmt.Errorf("the record has inherited the headers of an event; remove %s (docs/guides/kafka-clients.md)",
-		strings.Join(headers, ", "))
+	return fmt.Errorf("the record has inherited the headers of an event; remove %s "+
+		"(docs/guides/kafka-clients.md), and set content-type for the command's own body", strings.Join(headers, ", "))
 }
 
 // denyInherited denies an unsigned command that has the headers of an event, and reports whether it has them. The

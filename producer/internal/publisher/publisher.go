@@ -518,7 +518,8 @@ func produceError(aggregate string, rec *kgo.Record, err error) error {
 	category := event.ErrOutcomeUnknown
 	switch {
 	case errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):
-		category = event.ErrInvalid
+		return fmt.Errorf("%w: publish to %s: the command has %d bytes, which is more than processor.event_bytes or "+
+			"the topic's max.message.bytes allows: %w", event.ErrInvalid, aggregate, len(rec.Value), err)
 	case errors.Is(err, kgo.ErrRecordTimeout), errors.Is(err, kgo.ErrMaxBuffered), errors.Is(err, kgo.ErrRecordRetries):
 		category = event.ErrUnavailable
 	}
