@@ -140,8 +140,10 @@ func (b *backlog) endLap() {
 
 	// A processor finishes all commands that it has fetched before it fetches more. While commands arrive faster than
 	// they are decided, a new one can thus be overtaken by as many commands of other partitions as are ahead of it.
+	// The rest of the factor is a margin, because the backlog then stays at the limit while the pace varies.
+	const overloadFactor = 2.5
 	if waiting > b.demand {
-		progress /= 2
+		progress /= overloadFactor
 	}
 
 	b.demand = waiting
