@@ -3,7 +3,7 @@
 # By default, the tools are compiled from source on first use, which takes minutes. To use installed ones, set these
 # variables to their paths.
 BUF_VERSION = 1.66.0
-GOLANGCI_LINT_VERSION = 2.12.2
+GOLANGCI_LINT_VERSION = 2.16.0
 ACTIONLINT_VERSION = 1.7.12
 BUF ?= go run github.com/bufbuild/buf/cmd/buf@v$(BUF_VERSION)
 GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_LINT_VERSION)
@@ -45,7 +45,7 @@ lint:
 	go test ./internal/codecheck
 
 tool-versions:
-	@echo buf=$(BUF_VERSION) golangci-lint=$(GOLANGCI_LINT_VERSION) actionlint=$(ACTIONLINT_VERSION)
+	@echo buf=$(BUF_VERSION) actionlint=$(ACTIONLINT_VERSION)
 
 format:
 	$(GOLANGCI_LINT) fmt

@@ -21,7 +21,7 @@ jobs:
           fetch-depth: 0 # the release is built from the history
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # the latest, with all fixes of the standard library
+          go-version: 1.27.x # the latest, with all fixes of the standard library
           check-latest: true
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends python3-venv prometheus nginx-light pgbouncer kcat
       - run: .ci/run
@@ -31,6 +31,6 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # the latest, with all fixes of the standard library
+          go-version: 1.27.x # the latest, with all fixes of the standard library
           check-latest: true
       - run: go run golang.org/x/vuln/cmd/govulncheck@latest ./...

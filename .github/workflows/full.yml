@@ -24,7 +24,7 @@ jobs:
           fetch-depth: 0 # the release is built from the history
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends python3-venv prometheus nginx-light pgbouncer kcat
       - run: .ci/full ${{ matrix.part }}

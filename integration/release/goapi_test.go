@@ -68,7 +68,7 @@ func TestBreaksOfTheGoAPIAreFound(t *testing.T) {
 	t.Parallel()
 	module := func(code string, others ...string) source {
 		files := fstest.MapFS{
-			"go.mod": {Data: []byte("module " + modulePath + "\ngo 1.26\n")},
+			"go.mod": {Data: []byte("module " + modulePath + "\ngo 1.27\n")},
 			"a.go":   {Data: []byte("package cqrsflow\n" + code)},
 		}
 		for _, dir := range others {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
-	"github.com/vbauerster/mpb/v8/cwriter"
 	"github.com/vbauerster/mpb/v8/decor"
+	"golang.org/x/term"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
@@ -26,7 +26,7 @@ const keepRunning = false
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w io.Writer) bool {
 	f, ok := terminal.Unwrap(w).(*os.File)
-	return ok && cwriter.IsTerminal(int(f.Fd()))
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // Display shows progress bars on a writer. Text that is written to the Display appears above the bars. It is safe for

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -14,22 +16,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
 // foreignOptions are the rules of encoding/json, without those that silently replace or discard a value.
 var foreignOptions = jsonv2.JoinOptions(
-	jsonv1.DefaultOptionsV1(),
+	json.DefaultOptionsV1(),
 	jsonv2.MatchCaseInsensitiveNames(false),
 	jsontext.AllowDuplicateNames(false),
-	jsonv1.UnmarshalArrayFromAnyLength(false),
-	// The library would treat the type of the standard library as a string.
-	jsonv2.WithUnmarshalers(jsonv2.UnmarshalFunc(func(data []byte, number *json.Number) error {
-		return json.Unmarshal(data, number)
-	})),
+	json.UnmarshalArrayFromAnyLength(false),
 )
 
 // DecodeForeign decodes a document whose format belongs to somebody else into target, which must be a pointer. Like

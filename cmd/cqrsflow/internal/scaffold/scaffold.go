@@ -244,7 +244,7 @@ func (p project) create(env *subcommand.Env) error {
 
 	if p.IsInClone {
 		// Without a workspace of its own, the go command would use the clone's, which does not include the module.
-		if err := os.WriteFile(filepath.Join(p.Dir, "go.work"), []byte("go 1.26.0\n\nuse .\n"), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(p.Dir, "go.work"), []byte("go 1.27.0\n\nuse .\n"), 0o644); err != nil {
 			return err
 		}
 	}
