@@ -16,7 +16,7 @@ func TestSecurityNamesTestsThatExist(t *testing.T) {
 	}
 
 	held := 0
-	for _, line := range strings.Split(string(text), "\n") {
+	for line := range strings.SplitSeq(string(text), "\n") {
 		if !regexp.MustCompile(`^\| [0-9]`).MatchString(line) {
 			continue
 		}

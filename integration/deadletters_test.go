@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -270,9 +271,7 @@ func (f *flow) writeGarbage(stream, typ string, version int) {
 	}
 
 	headers := map[string]string{}
-	for k, v := range last.Headers {
-		headers[k] = v
-	}
+	maps.Copy(headers, last.Headers)
 
 	now := time.Now().UTC().Format(time.RFC3339Nano)
 	headers["ce_id"], headers["ce_streamversion"] = fmt.Sprintf("%s/%d", stream, version), strconv.Itoa(version)

@@ -129,7 +129,7 @@ func initialise(t *testing.T, cl *kgo.Client, id string) (producer int64, epoch 
 	t.Helper()
 	poll.Eventually(t, harness.Timeout, "the coordinator initialises "+id, func() error {
 		req := kmsg.NewPtrInitProducerIDRequest()
-		req.TransactionalID = kmsg.StringPtr(id)
+		req.TransactionalID = new(id)
 		req.TransactionTimeoutMillis = 60_000
 		resp, err := req.RequestWith(t.Context(), cl)
 		if err != nil {

@@ -132,7 +132,7 @@ func (t *Topology) sendCreateTopics(
 		for _, name := range slices.Sorted(maps.Keys(change.Settings)) {
 			config := kmsg.NewCreateTopicsRequestTopicConfig()
 			config.Name = name
-			config.Value = kmsg.StringPtr(change.Settings[name])
+			config.Value = new(change.Settings[name])
 			topic.Configs = append(topic.Configs, config)
 		}
 

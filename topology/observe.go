@@ -162,7 +162,7 @@ func describe(ctx context.Context, client *kgo.Client, names ...string) (map[str
 	req.AllowAutoTopicCreation = false
 	for _, name := range names {
 		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = kmsg.StringPtr(name)
+		topic.Topic = new(name)
 		req.Topics = append(req.Topics, topic)
 	}
 

@@ -205,8 +205,8 @@ func TestApplySetsConfigs(t *testing.T) {
 	client, top := appliedTopology(t, singleBroker, "order")
 	adm := kadm.NewClient(client)
 	spoil := []kadm.AlterConfig{
-		{Op: kadm.SetConfig, Name: "retention.ms", Value: kadm.StringPtr("1000")},
-		{Op: kadm.SetConfig, Name: "message.timestamp.type", Value: kadm.StringPtr("CreateTime")},
+		{Op: kadm.SetConfig, Name: "retention.ms", Value: new("1000")},
+		{Op: kadm.SetConfig, Name: "message.timestamp.type", Value: new("CreateTime")},
 	}
 	if _, err := adm.AlterTopicConfigs(testContext(t), spoil, "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)

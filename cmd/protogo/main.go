@@ -25,7 +25,6 @@ import (
 	"golang.org/x/mod/modfile"
 	gengo "google.golang.org/protobuf/cmd/protoc-gen-go/internal_gengo"
 	"google.golang.org/protobuf/compiler/protogen"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
@@ -171,7 +170,7 @@ func generate(root, module string, names []string) ([]*pluginpb.CodeGeneratorRes
 		add(file)
 	}
 
-	request.Parameter = proto.String(strings.Join(parameters, ","))
+	request.Parameter = new(strings.Join(parameters, ","))
 	plugin, err := protogen.Options{}.New(request)
 	if err != nil {
 		return nil, err

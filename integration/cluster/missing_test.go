@@ -105,7 +105,7 @@ func (r *release) awaitNotReady(t *testing.T, role, missing string) {
 			return fmt.Errorf("no pod has an address")
 		}
 
-		for _, ip := range strings.Fields(out) {
+		for ip := range strings.FieldsSeq(out) {
 			a, err := harness.Request(t.Context(), http.MethodGet, "http://"+ip+":9080/readyz", "")
 			switch {
 			case err != nil:

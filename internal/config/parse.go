@@ -57,7 +57,7 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 		*target = raw
 		return value, s.checkText(raw)
 	case *[]string:
-		for _, part := range strings.Split(raw, ",") {
+		for part := range strings.SplitSeq(raw, ",") {
 			part = strings.TrimSpace(part)
 			if part == "" {
 				continue

@@ -163,7 +163,7 @@ func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]
 			requestPartition := kmsg.NewOffsetCommitRequestTopicPartition()
 			requestPartition.Partition = number
 			requestPartition.Offset = offset.At
-			requestPartition.Metadata = kmsg.StringPtr(offset.Metadata)
+			requestPartition.Metadata = new(offset.Metadata)
 			requestTopic.Partitions = append(requestTopic.Partitions, requestPartition)
 		}
 

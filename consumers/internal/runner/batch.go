@@ -345,8 +345,7 @@ func blockedLetter(stream event.StreamKey, offset, firstOffset int64) readmodel.
 
 // rejectedLetter returns the dead letter for an event or outcome that could not be decoded or applied.
 func rejectedLetter(stream event.StreamKey, offset int64, err error, attempts int) readmodel.DeadLetter {
-	var rejection *readmodel.RejectionError
-	if errors.As(err, &rejection) {
+	if rejection, ok := errors.AsType[*readmodel.RejectionError](err); ok {
 		err = rejection.Err
 	}
 

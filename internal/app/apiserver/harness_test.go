@@ -233,8 +233,7 @@ func (p *processor) decide(
 ) (aggregates.Snapshot, error) {
 	c.Time, c.RecordedTime = start, start
 	events, err := t.Decide(c, body, s.State)
-	var rejection *event.Rejection
-	if errors.As(err, &rejection) {
+	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
 		o.Kind = event.Rejected
 		o.Code = rejection.Code
 		o.Message = rejection.Message

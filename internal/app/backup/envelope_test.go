@@ -4,6 +4,7 @@ package backup
 
 import (
 	"encoding/json"
+	"maps"
 	"reflect"
 	"slices"
 	"testing"
@@ -79,9 +80,7 @@ func fieldsOf(value reflect.Value, prefix string) map[string]reflect.Value {
 			continue
 		}
 
-		for nestedName, nested := range fieldsOf(field, name+".") {
-			fields[nestedName] = nested
-		}
+		maps.Copy(fields, fieldsOf(field, name+"."))
 	}
 
 	return fields

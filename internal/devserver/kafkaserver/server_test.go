@@ -59,10 +59,10 @@ func TestRestart(t *testing.T) {
 	var first kadm.TopicDetails
 	var cluster string
 	configs := map[string]*string{
-		"cleanup.policy":         kadm.StringPtr("delete"),
-		"retention.ms":           kadm.StringPtr("-1"),
-		"retention.bytes":        kadm.StringPtr("-1"),
-		"message.timestamp.type": kadm.StringPtr("LogAppendTime"),
+		"cleanup.policy":         new("delete"),
+		"retention.ms":           new("-1"),
+		"retention.bytes":        new("-1"),
+		"message.timestamp.type": new("LogAppendTime"),
 	}
 	run(func(addr string, adm *kadm.Client) {
 		_, err := adm.CreateTopic(ctx, partitionCount, -1, configs, topic)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/http"
 	"runtime/debug"
 	"strconv"
@@ -137,9 +138,7 @@ func (s *Server) writeProblem(call *Call, out *httpserver.ResponseRecorder, err 
 	}
 
 	header := out.Header()
-	for name, values := range problem.header {
-		header[name] = values
-	}
+	maps.Copy(header, problem.header)
 
 	header.Set("Content-Type", "application/problem+json")
 	header.Set("Cache-Control", "no-store")

@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
 	"strings"
 
@@ -117,9 +118,7 @@ func (p Problem) Write(w http.ResponseWriter, r *http.Request, traceID string) {
 // writeHeader writes the headers and the status of the response.
 func (p *Problem) writeHeader(w http.ResponseWriter, contentType string) {
 	h := w.Header()
-	for name, values := range p.header {
-		h[name] = values
-	}
+	maps.Copy(h, p.header)
 
 	h.Set("Content-Type", contentType)
 	h.Set("Cache-Control", "no-store")

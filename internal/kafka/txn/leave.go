@@ -60,7 +60,7 @@ func Remove(ctx context.Context, client *kgo.Client, group, reason string, membe
 	for _, id := range memberIDs {
 		leaving := kmsg.NewLeaveGroupRequestMember()
 		leaving.MemberID = id
-		leaving.Reason = kmsg.StringPtr(reason)
+		leaving.Reason = new(reason)
 		req.Members = append(req.Members, leaving)
 	}
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/jhump/protoreflect/v2/protoprint"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -134,7 +133,7 @@ func (f *Files) prepareEnum(
 func (f *Files) addComment(file *descriptorpb.FileDescriptorProto, name string, path []int32) {
 	if text := f.comments[name]; text != "" {
 		file.SourceCodeInfo.Location = append(file.SourceCodeInfo.Location, &descriptorpb.SourceCodeInfo_Location{
-			Path: path, Span: []int32{0, 0, 0}, LeadingComments: proto.String(" " + text + "\n"),
+			Path: path, Span: []int32{0, 0, 0}, LeadingComments: new(" " + text + "\n"),
 		})
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -40,13 +39,13 @@ func Single(message protoreflect.MessageDescriptor) (string, error) {
 		case protoreflect.MessageDescriptor:
 			copied := protodesc.ToDescriptorProto(d)
 			files.prepareMessage(file, copied, "", nil)
-			copied.Name = proto.String(collector.names[d.FullName()])
+			copied.Name = new(collector.names[d.FullName()])
 			collector.rename(copied)
 			file.MessageType = append(file.MessageType, copied)
 		case protoreflect.EnumDescriptor:
 			copied := protodesc.ToEnumDescriptorProto(d)
 			files.prepareEnum(file, copied, "", nil)
-			copied.Name = proto.String(collector.names[d.FullName()])
+			copied.Name = new(collector.names[d.FullName()])
 			file.EnumType = append(file.EnumType, copied)
 		}
 	}
@@ -122,7 +121,7 @@ func (c *typeCollector) rename(m *descriptorpb.DescriptorProto) {
 			rest, ok := strings.CutPrefix(f.GetTypeName(), "."+string(from))
 			if ok && (rest == "" || rest[0] == '.') {
 				newName := c.file.Package().Append(protoreflect.Name(to))
-				f.TypeName = proto.String("." + string(newName) + rest)
+				f.TypeName = new("." + string(newName) + rest)
 				break
 			}
 		}

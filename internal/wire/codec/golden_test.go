@@ -3,6 +3,7 @@ package codec_test
 import (
 	"bytes"
 	"flag"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -145,9 +146,7 @@ func TestGoldenEvents(t *testing.T) {
 		want[string(m.ProtoReflect().Descriptor().FullName())] = m
 	}
 
-	for name, m := range upcast {
-		want[name] = m
-	}
+	maps.Copy(want, upcast)
 
 	for _, typ := range append(shipped(), shoptest.Account) {
 		registry := shoptest.Codec(typ).Events

@@ -336,7 +336,7 @@ func (p *Processor) describe(ctx context.Context, typ *aggregates.Type) (topicIn
 	req.AllowAutoTopicCreation = false
 	for _, name := range topics.All() {
 		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = kmsg.StringPtr(name)
+		topic.Topic = new(name)
 		req.Topics = append(req.Topics, topic)
 	}
 

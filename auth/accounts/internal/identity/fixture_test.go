@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -412,9 +413,7 @@ func (c *client) send(method, path string, body any) response {
 	r := httptest.NewRequestWithContext(context.WithValue(c.fixture.t.Context(), beforeResponse{}, true), method, path,
 		bytes.NewReader(b))
 	r.RemoteAddr = c.source
-	for name, values := range c.header {
-		r.Header[name] = values
-	}
+	maps.Copy(r.Header, c.header)
 
 	if body != nil {
 		r.Header.Set("Content-Type", "application/json")

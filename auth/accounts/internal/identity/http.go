@@ -307,9 +307,9 @@ func decodeProblem(err error, into any) *problem {
 // jsonFieldNames returns the JSON names of a form's fields.
 func jsonFieldNames(form any) (names []string) {
 	t := reflect.TypeOf(form).Elem()
-	for i := range t.NumField() {
-		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
-		names = append(names, cmp.Or(name, strings.ToLower(t.Field(i).Name)))
+	for field := range t.Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		names = append(names, cmp.Or(name, strings.ToLower(field.Name)))
 	}
 
 	return names

@@ -24,12 +24,12 @@ var commonText string
 // in bytes.
 var commonWords, longestCommonWord = func() (map[string]bool, int) {
 	words, longest := map[string]bool{}, 0
-	for _, line := range strings.Split(commonText, "\n") {
+	for line := range strings.SplitSeq(commonText, "\n") {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
 
-		for _, w := range strings.Fields(line) {
+		for w := range strings.FieldsSeq(line) {
 			_, w = fold(w)
 			words[w] = true
 			longest = max(longest, len(w))

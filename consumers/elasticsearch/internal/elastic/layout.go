@@ -19,8 +19,7 @@ type Layout struct {
 
 // ParseLayout parses the definition of a custom index, and adds the field of the Metadata.
 func ParseLayout(definition string) (Layout, error) {
-	var syntax *json.SyntaxError
-	if errors.As(json.Unmarshal([]byte(definition), new(any)), &syntax) {
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(definition), new(any))); ok {
 		line := 1 + strings.Count(definition[:syntax.Offset], "\n")
 		return Layout{}, fmt.Errorf("it is not JSON: line %d: %w", line, syntax)
 	}
