@@ -158,14 +158,16 @@ func appendEvents(ctx context.Context, tx pgx.Tx, events []event.Recorded) error
 		return err
 	}
 
-	if _, err := tx.Exec(ctx, addTotals, added.arguments()...); err != nil {
+	var statements pgx.Batch
+	added.queue(&statements)
+	if err := tx.SendBatch(ctx, &statements).Close(); err != nil {
 		return fmt.Errorf("count the events of the history: %w", err)
 	}
 
 	return nil
 }
 
-// Queue implements readmodel.Queued. It queues one INSERT statement for each event and outcome, and one for the totals.
+// Queue implements readmodel.Queued. It queues one INSERT statement for each event and outcome, and those for the totals.
 func (Model) Queue(_ context.Context, statements *pgx.Batch, batch *readmodel.Batch, _ readmodel.Tables) error {
 	added, isLatest := summarize(batch.Events)
 	for i := range batch.Events {
@@ -174,10 +176,7 @@ func (Model) Queue(_ context.Context, statements *pgx.Batch, batch *readmodel.Ba
 		statements.Queue(insertEvent, row...)
 	}
 
-	if len(added) > 0 {
-		statements.Queue(addTotals, added.arguments()...)
-	}
-
+	added.queue(statements)
 	for i := range batch.Outcomes {
 		row := make([]any, len(outcomeColumns))
 		if err := fillOutcomeRow(&batch.Outcomes[i], row); err != nil {

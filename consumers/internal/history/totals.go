@@ -1,6 +1,10 @@
 package history
 
-import "github.com/cqrsflow/cqrsflow/event"
+import (
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
 
 // This file has what a batch stores for readstore.History.Summary, in place of index entries for each event (ADR 129).
 
@@ -47,23 +51,14 @@ func summarize(events []event.Recorded) (added totals, isLatest []bool) {
 }
 
 const addTotals = `INSERT INTO totals AS t (aggregate, tenant, partition, streams, events, commands)
-	SELECT * FROM unnest($1::text[], $2::text[], $3::integer[], $4::bigint[], $5::bigint[], $6::bigint[])
+	VALUES ($1, $2, $3, $4, $5, $6)
 	ON CONFLICT (aggregate, tenant, partition) DO UPDATE SET streams = t.streams + excluded.streams,
 		events = t.events + excluded.events, commands = t.commands + excluded.commands`
 
-// arguments returns the arguments of addTotals.
-func (t totals) arguments() []any {
-	var aggregates, tenants []string
-	var partitions []int32
-	var streams, events, commands []int64
+// queue queues one statement for each scope. Most batches have only one, for which arrays would cost more.
+func (t totals) queue(statements *pgx.Batch) {
 	for key, counted := range t {
-		aggregates = append(aggregates, key.aggregate)
-		tenants = append(tenants, key.tenant)
-		partitions = append(partitions, key.partition)
-		streams = append(streams, counted.streams)
-		events = append(events, counted.events)
-		commands = append(commands, counted.commands)
+		statements.Queue(addTotals, key.aggregate, key.tenant, key.partition,
+			counted.streams, counted.events, counted.commands)
 	}
-
-	return []any{aggregates, tenants, partitions, streams, events, commands}
 }
