@@ -206,12 +206,12 @@ func (s *system) sendBatch(lines []string, outcome string, headers []string) {
 }
 
 // publish writes a command for each item to the topic of the orders, as any Kafka client would. All of
-// them have the ID "import", which is also their correlation ID.
+// them have the correlation ID "import".
 func publish(stream, message, data string) []call {
 	return via("kafka", func(s *system) {
 		s.produce(s.Topic("order.commands"), stream, data,
 			kgo.RecordHeader{Key: "ce_type", Value: []byte(message)},
-			kgo.RecordHeader{Key: "ce_id", Value: []byte("import")},
+			kgo.RecordHeader{Key: "ce_correlationid", Value: []byte("import")},
 			kgo.RecordHeader{Key: "content-type", Value: []byte("application/json")})
 	})
 }

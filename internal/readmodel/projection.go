@@ -20,6 +20,7 @@ type Projection struct {
 	Raw          bool
 	OwnsBodies   bool
 	Coalesces    bool
+	BatchRecords int
 
 	WithoutPersonalData bool
 }

@@ -38,9 +38,17 @@ func CheckSpec(spec projection.Spec) error {
 	return nil
 }
 
+// handlerBatchRecords limits the batches of a projection with handlers, which often change one row for each event, such
+// as a counter. Each such change reads all versions of the row that the open transactions have left, so the cost of a
+// batch grows with the square of its size.
+const handlerBatchRecords = 500
+
 // ProjectionOf returns the projection of a spec. If the spec has no Apply, the caller must set Wants and Aggregates.
 func ProjectionOf(spec projection.Spec) readmodel.Projection {
 	p := readmodel.Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
+	if spec.Apply == nil {
+		p.BatchRecords = handlerBatchRecords
+	}
 	if spec.Apply != nil && spec.Filter != nil {
 		p.Filter = func(e *event.Envelope) bool { return handles(spec, e.Type) || spec.Filter(e) }
 	}

@@ -38,6 +38,10 @@ type partitionKey struct {
 	number    int32
 }
 
+func partitionKeyOf(c rebuild.Checkpoint) partitionKey {
+	return partitionKey{c.Aggregate, c.Source, c.Partition}
+}
+
 // newBoundedSink returns a sink that calls reached when all partitions have reached their checkpoints. It returns nil
 // if there is nothing to apply.
 func newBoundedSink(
@@ -51,7 +55,7 @@ func newBoundedSink(
 	bounded.mu.unfinished = map[partitionKey]int64{}
 	for _, checkpoint := range checkpoints {
 		if checkpoint.Next > 0 {
-			key := partitionKey{checkpoint.Aggregate, checkpoint.Source, checkpoint.Partition}
+			key := partitionKeyOf(checkpoint)
 			bounded.mu.ends[key] = checkpoint.Next
 			bounded.mu.unfinished[key] = checkpoint.Next
 			bounded.mu.total += checkpoint.Next

@@ -81,12 +81,14 @@ func (s *Store) Verify(
 		return result, err
 	}
 
-	snapshot, err := s.OpenSnapshot(ctx, projection.Model)
+	// While a snapshot is open, PostgreSQL keeps all versions of all rows, and a row that changes for each event gets
+	// ever slower. So most of the log is applied before the snapshot is taken.
+	earlier, err := s.OpenSnapshot(ctx, projection.Model)
 	if err != nil {
 		return result, err
 	}
-	defer snapshot.Close(ctx)
 
+	earlier.Close(ctx)
 	version, err := manager.beginVerifying(ctx)
 	if err != nil {
 		return result, err
@@ -99,12 +101,52 @@ func (s *Store) Verify(
 			return s.drop(ctx, tx, result.Projection, version)
 		})
 	}()
-	if err := manager.fill(ctx, projection, base, version, snapshot.Ends, progress); err != nil {
+	if err := manager.fill(ctx, projection, base, version, earlier.Ends, progress); err != nil {
+		return result, err
+	}
+
+	snapshot, err := s.OpenSnapshot(ctx, projection.Model)
+	if err != nil {
+		return result, err
+	}
+	defer snapshot.Close(ctx)
+
+	advanced, err := advancedSince(earlier.Ends, snapshot.Ends)
+	if err != nil {
+		return result, fmt.Errorf("verify %s: %w", result.Projection, err)
+	}
+
+	if err := manager.fill(ctx, projection, base, version, advanced, nil); err != nil {
 		return result, err
 	}
 
 	err = result.compare(ctx, snapshot.Tx, s, projection.Model, snapshot.Version, version)
 	return result, err
+}
+
+// advancedSince returns those of the current checkpoints that are beyond the earlier ones. It fails if one has moved
+// back, as after a crash of PostgreSQL, because the temporary version cannot follow it.
+func advancedSince(earlier, current []rebuild.Checkpoint) (advanced []rebuild.Checkpoint, err error) {
+	reached := map[partitionKey]int64{}
+	for _, checkpoint := range earlier {
+		reached[partitionKeyOf(checkpoint)] = checkpoint.Next
+	}
+
+	for _, checkpoint := range current {
+		key := partitionKeyOf(checkpoint)
+		if checkpoint.Next > reached[key] {
+			advanced = append(advanced, checkpoint)
+		}
+		if checkpoint.Next >= reached[key] {
+			delete(reached, key)
+		}
+	}
+
+	if len(reached) > 0 {
+		return nil, fmt.Errorf("%w: the active version has moved back; verify it again", event.ErrUnavailable)
+	}
+
+	return advanced, nil
 }
 
 // beginVerifying creates a version for Verify, and removes a version that an earlier call may have left.

@@ -49,8 +49,8 @@ const (
 	maxConfirmDelay = 10 * time.Second
 	// recheckInterval is the time between two confirmations of a checkpoint that is durable.
 	recheckInterval = 10 * time.Second
-	// minParallelEvents is the size of a large iteration. With at least this many events, the partitions are applied in
-	// parallel, each in a separate transaction.
+	// minParallelEvents is the size of a large iteration. With at least this many events, or two full batches, the
+	// partitions are applied in parallel, each in a separate transaction.
 	minParallelEvents = 2000
 	// maxFillDelay is how long after an iteration a lane may wait for full batches. See Config.Coalesces.
 	maxFillDelay = 250 * time.Millisecond
@@ -348,7 +348,8 @@ func (l *lane) apply(drafted []*worker) {
 	}
 
 	canSplit := len(drafted) > 1
-	if canSplit && (events >= minParallelEvents || anyFailing) {
+	isLarge := events >= min(minParallelEvents, 2*l.runner.cfg.BatchRecords)
+	if canSplit && (isLarge || anyFailing) {
 		l.applySeparately(drafted)
 		return
 	}

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,6 +25,7 @@ func ConfigOf(p readmodel.Projection, base Config) (Config, error) {
 	base.OwnsBodies = p.OwnsBodies
 	base.WithoutPersonalData = p.WithoutPersonalData
 	base.Coalesces = p.Coalesces
+	base.BatchRecords = cmp.Or(base.BatchRecords, p.BatchRecords)
 	base.Ordered = !readmodel.IsParallel(p.Model)
 	if len(p.Aggregates) == 0 {
 		return base, nil
