@@ -3,9 +3,11 @@
 package history_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -79,4 +81,37 @@ func TestAnUpgradeRemovesTheTextsOfEarlierErasures(t *testing.T) {
 
 	assert.Equal(t, 1, count(t, store, `SELECT count(*) FROM cqrsflow_views.all_history_refusals`))
 	assert.Zero(t, countTexts(t, store))
+}
+
+// The statistics are from the time when the tables were empty, so all their indexes seem equally good.
+func TestAnErasureReadsOnlyTheRowsOfItsStream(t *testing.T) {
+	store := openMigratedStore(t)
+	versions, err := store.Versions(history.Model{})
+	require.NoError(t, err)
+	require.NoError(t, versions.Index(t.Context(), 1))
+	pgtest.Exec(t, store.Pool(), "VACUUM ANALYZE")
+
+	write(t, store, func(tx pgx.Tx) error {
+		for version := range 10 { // PostgreSQL keeps a plan after five executions.
+			pgtest.Exec(t, tx, strings.Replace(insertErasure, "'g-1'", fmt.Sprintf("'early-%d'", version), 1))
+		}
+
+		pgtest.Exec(t, tx, `INSERT INTO eventless (aggregate, stream, tenant, command_id, kind, version, replayed,
+				recorded_time, partition, command_offset, outcome_offset, dead_lettered)
+			SELECT 'guest', 'other-' || n, 'acme', 'c', 1, 1, false, now(), 0, n, n, false FROM generate_series(2, 2000) n`)
+		rowsRead := func() (n int) {
+			require.NoError(t, tx.QueryRow(t.Context(), `SELECT sum(pg_stat_get_xact_tuples_returned(oid)) FROM pg_class
+				WHERE relname LIKE 'eventless%'`).Scan(&n))
+			return n
+		}
+		before := rowsRead()
+		pgtest.Exec(t, tx, insertErasure)
+		assert.Less(t, rowsRead()-before, 10)
+
+		var scans int
+		require.NoError(t, tx.QueryRow(t.Context(),
+			`SELECT pg_stat_get_xact_numscans('cqrsflow_meta.job_queue_dropped_errors'::regclass)`).Scan(&scans))
+		assert.GreaterOrEqual(t, scans, 11, "each erasure finds the dropped jobs of its stream in their index")
+		return nil
+	})
 }

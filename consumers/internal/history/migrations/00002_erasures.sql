@@ -16,15 +16,19 @@ CREATE TABLE forgotten (
 -- The other indexes are created when the version has caught up, but apply_erasure needs this one from the start.
 CREATE INDEX eventless_command ON eventless (aggregate, stream, tenant, command_id);
 
+-- apply_erasure keeps its plans, which can be from a time when all indexes seemed equally good. Only eventless_command has the order
+-- that it asks for.
 -- +goose StatementBegin
-CREATE FUNCTION apply_erasure() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+CREATE FUNCTION apply_erasure() RETURNS trigger LANGUAGE plpgsql
+SET search_path FROM CURRENT SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
 BEGIN
     PERFORM pg_advisory_xact_lock(hashtextextended(current_schema() || ' erasures', 0));
     INSERT INTO forgotten VALUES (NEW.aggregate, NEW.stream, NEW.tenant, NEW.recorded_time)
     ON CONFLICT (aggregate, stream, tenant) DO UPDATE SET recorded_time = greatest(forgotten.recorded_time, excluded.recorded_time);
 
     UPDATE eventless SET message = NULL, fields = NULL
-    WHERE aggregate = NEW.aggregate AND stream = NEW.stream AND tenant = NEW.tenant
+    WHERE ctid = ANY (ARRAY(SELECT ctid FROM eventless WHERE aggregate = NEW.aggregate AND stream = NEW.stream AND tenant = NEW.tenant
+                            ORDER BY command_id))
       AND (recorded_time <= NEW.recorded_time OR replayed) AND (message IS NOT NULL OR fields IS NOT NULL);
 
     -- The jobs are in the schema <prefix>_meta.
