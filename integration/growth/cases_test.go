@@ -18,10 +18,15 @@ const (
 	passwordHash = "$2a$04$aaaaaaaaaaaaaaaaaaaaauaaaaaaaaaaaaaaaaaaaaaaaaaaaaaau"
 )
 
-// The reasons why a page may grow.
+// The reasons why a case may exceed its limit.
 const (
-	foldsTheStream = "folds all events, because a backdated one can be anywhere"
-	sumsAllUnits   = "sums the outcomes of all units for each request"
+	foldsTheStream  = "folds all events, because a backdated one can be anywhere"
+	sumsAllUnits    = "sums the outcomes of all units for each request"
+	ranksMatches    = "ranks or counts up to 10,000 matches, which the index must find first"
+	groupsRefusals  = "groups the latest 100,000 refusals"
+	samplesRefusals = "counts a sample of the refusals, up to its fixed size"
+	groupsJobs      = "groups the errors of all selected jobs on the first page"
+	readsEachEvent  = "reads the Kafka batch of each event, up to the size of a fetch"
 )
 
 var groups = []group{
@@ -39,13 +44,14 @@ var groups = []group{
 		page("filter-rare", get("/v1/orders?customer=c-1"), console("/lists/order?customer=c-1")),
 		page("sort", get("/v1/orders?minTotal=10&sort=-total")),
 		page("facets", get("/v1/orders?facets=status"), inGo("Count?facets=status")),
-		page("search", get("/v1/orders?q=blue"), inGo("List?q=blue&limit=50"), console("/lists/order?q=blue")),
-		page("search-tenth", get("/v1/orders?q=volume3")),
+		page("search", get("/v1/orders?q=blue"), inGo("List?q=blue&limit=50"), console("/lists/order?q=blue")).
+			because(ranksMatches),
+		page("search-tenth", get("/v1/orders?q=volume3")).because(ranksMatches),
 		page("search-rare", get("/v1/orders?q=sku{half}"), console("/find?q=o-{half}")),
 		page("custom-query", get("/v1/sales/daily")),
 		page("related-events", get("/v1/events?correlation=import"), console("/related?id=import")),
-		page("summary", get("/v1/events/summary"), console("/")),
-		page("refusals", get("/v1/refusals"), console("/refusals"), cli("refusals")),
+		page("summary", get("/v1/events/summary"), console("/")).because(samplesRefusals),
+		page("refusals", get("/v1/refusals"), console("/refusals"), cli("refusals")).because(groupsRefusals),
 		page("consumers", get("/v1/pipeline/consumers"), console("/pipeline/orders"), cli("consumer list")),
 		page("idle", idle),
 		whole("list-all", inGo("List")),
@@ -71,6 +77,12 @@ var groups = []group{
 		page("idle", idle),
 		job("verify", cli("verify orders_search baskets")),
 		job("rebuild", cli("projection rebuild orders_search order_lines baskets")),
+	}},
+
+	{name: "replies", application: "replies", size: 5000, unit: "commands", steps: []step{
+		fill("accepted", publish("o-{i}", "order.v1.PlaceOrder", placement)),
+		job("rejected", publish("o-{i}", "order.v1.PlaceOrder", placement)),
+		page("idle", idle),
 	}},
 
 	{name: "stream", size: 5000, unit: "events in one stream", steps: []step{
@@ -123,7 +135,7 @@ var groups = []group{
 		fill("fail", accepted(command("order/dead-{i}", "add-line", line))),
 		page("idle", idle),
 		page("command", post("/v1/orders/new-{next}/add-line", newLine)),
-		page("list", get("/v1/pipeline/jobs"), console("/jobs"), cli("jobs list")),
+		page("list", get("/v1/pipeline/jobs"), console("/jobs"), cli("jobs list")).because(groupsJobs),
 		page("of-stream", get("/v1/pipeline/jobs?stream=order/dead-1")),
 		page("finished", get("/v1/pipeline/jobs/finished"), console("/jobs/finished"), cli("jobs finished")),
 		page("consumers", get("/v1/pipeline/consumers"), console("/consumers"), cli("consumer list")),
@@ -131,7 +143,7 @@ var groups = []group{
 		whole("list-all", cli("jobs list --all")),
 		job("retry", cli("jobs retry --consumer calls --out {dir}/retry", "jobs retry --plan {dir}/retry")),
 		job("redo", cli("jobs redo calls --from 2000-01-01T00:00:00Z --before {now} --out {dir}/redo",
-			"jobs redo --plan {dir}/redo --reason growth")),
+			"jobs redo --plan {dir}/redo --reason growth")).because(readsEachEvent),
 	}},
 
 	{name: "personal-data", application: "hotel", size: 2000, unit: "guests", steps: []step{
@@ -139,7 +151,8 @@ var groups = []group{
 		fill("book", accepted(command("booking/b-{i}", "book", booking))),
 		page("command", post("/v1/guests/new-{next}/register", `{"name":"New","email":"new-{next}@a.org"}`)),
 		page("row", get("/v1/guests/g-{half}"), console("/streams/guest/g-{half}")),
-		page("list", get("/v1/bookings"), console("/lists/booking")),
+		page("list", get("/v1/bookings")),
+		page("list-with-facets", console("/lists/booking")).because(ranksMatches),
 		page("search", get("/v1/guests?q=name{half}")),
 		page("events", get("/v1/guests/g-{half}/events"), cli("stream show guest/g-{half}")),
 		page("export", cli("personal-data export g-1")),

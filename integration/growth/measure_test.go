@@ -132,25 +132,20 @@ func (s *system) postgresCPU() time.Duration {
 	return total
 }
 
-func (s *system) searchCPU() time.Duration {
+// searchCPU returns the CPU time of Elasticsearch. The server's own statistics are up to a second old.
+func (s *system) searchCPU() (total time.Duration) {
 	if s.Servers.Elasticsearch == "" {
 		return 0
 	}
 
-	var stats struct {
-		Nodes map[string]struct {
-			Process struct {
-				CPU struct {
-					Millis int64 `json:"total_in_millis"`
-				}
-			}
+	processes, err := procfs.AllProcs()
+	require.NoError(s.t, err)
+	isServer := func(argument string) bool { return strings.HasSuffix(argument, ".bootstrap.Elasticsearch") }
+	for _, process := range processes {
+		arguments, _ := process.CmdLine() // are empty if the process has ended
+		if slices.ContainsFunc(arguments, isServer) {
+			total += cpuOf(process.PID)
 		}
-	}
-	s.request(http.MethodGet, s.Servers.Elasticsearch+"/_nodes/stats/process", "").Decode(s.t, &stats)
-
-	var total time.Duration
-	for _, node := range stats.Nodes {
-		total += time.Duration(node.Process.CPU.Millis) * time.Millisecond
 	}
 
 	return total

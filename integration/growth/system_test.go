@@ -28,6 +28,8 @@ const (
 	partitions = 2
 	// tenant is the tenant of all requests to the school.
 	tenant = "t0"
+	// replyTopic receives the replies to the commands of publish.
+	replyTopic = "bench.replies"
 	// idleTimeout is how long the largest job may take on a busy machine.
 	idleTimeout = 15 * time.Minute
 )
@@ -81,6 +83,10 @@ func startSystem(t testing.TB, application string, size int) *system {
 	}
 
 	s.System = harness.NewSystem(t, servers, s.settings...)
+	if application == "replies" {
+		s.createTopics(replyTopic)
+		s.Configure("CQRSFLOW_REPLIES_TOPICS=bench=" + replyTopic)
+	}
 	if application == "school" {
 		s.headers = append(s.headers, "Cqrs-Tenant: "+tenant)
 		s.createTopics(school.Payments.Topic, school.Enrolments.Topic)

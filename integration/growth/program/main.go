@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
+	"github.com/cqrsflow/cqrsflow/consumers/replies"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -44,6 +45,8 @@ func applicationParts(name string) []cqrsflow.Part {
 	case "search":
 		return append(shop.Parts(), goAPI(order.Aggregate), elasticsearch.Part(orderlines.Index, baskets.Index),
 			cqrsflow.Query(orderlines.OverTime), cqrsflow.Query(baskets.ByLoyalty))
+	case "replies":
+		return append(shop.Parts(), replies.Part())
 	case "hotel":
 		return hotelapp.Parts(personaldata.Part())
 	case "school":
