@@ -25,6 +25,7 @@ const (
 	ranksMatches    = "ranks or counts up to 10,000 matches, which the index must find first"
 	groupsRefusals  = "groups the latest 100,000 refusals"
 	samplesRefusals = "counts a sample of the refusals, up to its fixed size"
+	spillsStates    = "keeps the states beyond 48 MiB on disk"
 	groupsJobs      = "groups the errors of all selected jobs on the first page"
 	readsEachEvent  = "reads the Kafka batch of each event, up to the size of a fetch"
 )
@@ -56,7 +57,7 @@ var groups = []group{
 		page("idle", idle),
 		whole("list-all", inGo("List")),
 		job("refusals-all", cli("refusals --limit 0")),
-		job("compare", cli("compare order")),
+		job("compare", cli("compare order")).because(spillsStates),
 		job("verify", cli("verify")),
 		job("rebuild", cli("projection rebuild --all")),
 		job("cold-start", coldStart),

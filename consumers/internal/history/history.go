@@ -117,9 +117,12 @@ func (Model) Inherit(ctx context.Context, tx pgx.Tx, oldSchema string) error {
 	oldTable := pgx.Identifier{oldSchema, "eventless"}.Sanitize()
 	// The columns are named, because the table of a later release, which is being rolled back, can have more.
 	columns := strings.Join(outcomeColumns, ", ")
-	_, err := tx.Exec(ctx, `INSERT INTO eventless (`+columns+`) SELECT `+columns+` FROM `+oldTable+` o WHERE NOT EXISTS (
-		SELECT FROM eventless n
-		WHERE n.aggregate = o.aggregate AND n.partition = o.partition AND n.outcome_offset <= o.outcome_offset)`)
+	// The new table has no statistics yet. A plan that reads it for each old row would take quadratic time.
+	_, err := tx.Exec(ctx, `WITH rebuilt AS MATERIALIZED (
+			SELECT aggregate, partition, min(outcome_offset) AS first_offset FROM eventless GROUP BY aggregate, partition
+		) INSERT INTO eventless (`+columns+`) SELECT `+columns+` FROM `+oldTable+` o WHERE NOT EXISTS (
+			SELECT FROM rebuilt n
+			WHERE n.aggregate = o.aggregate AND n.partition = o.partition AND n.first_offset <= o.outcome_offset)`)
 	if err != nil {
 		return fmt.Errorf("copy old outcomes: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing/fstest"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/history"
@@ -219,5 +220,37 @@ func TestExpiredOutcomesSurviveAnotherSchemaVersion(t *testing.T) {
 
 		require.ErrorContains(t, rebuildWith(t, store), "copy old outcomes")
 		require.Equal(t, 1, count(t, store, outcomes))
+	})
+}
+
+// explainingTx runs a statement with EXPLAIN ANALYZE, and keeps the plan.
+type explainingTx struct {
+	pgx.Tx
+	plan *string
+}
+
+func (tx explainingTx) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	return pgconn.CommandTag{}, tx.QueryRow(ctx, "EXPLAIN (ANALYZE, FORMAT YAML) "+sql, args...).Scan(tx.plan)
+}
+
+func TestInheritComparesEachOutcomeWithFewOthers(t *testing.T) {
+	const outcomes = 2000
+	write(t, openMigratedStore(t), func(tx pgx.Tx) error {
+		pgtest.Exec(t, tx, `INSERT INTO eventless (aggregate, stream, command_id, kind, version, replayed,
+				recorded_time, partition, command_offset, outcome_offset, dead_lettered)
+			SELECT 'guest', 'g', 'c', 2, 1, false, now(), n % 2, n, n, false FROM generate_series(1, $1::integer) n`,
+			outcomes)
+		pgtest.Exec(t, tx, `CREATE SCHEMA former; CREATE TABLE former.eventless AS SELECT * FROM eventless;
+			DELETE FROM eventless WHERE outcome_offset <= 1000;
+			SET LOCAL enable_nestloop = off`) // PostgreSQL chooses such a plan for larger tables.
+
+		var plan string
+		require.NoError(t, history.Model{}.Inherit(t.Context(), explainingTx{tx, &plan}, "former"))
+
+		var rows int
+		require.NoError(t, tx.QueryRow(t.Context(), `SELECT count(*) FROM eventless`).Scan(&rows))
+		require.Equal(t, outcomes, rows)
+		require.Regexp(t, `Rows Removed by Join Filter: \d{1,4}\n`, plan)
+		return nil
 	})
 }
