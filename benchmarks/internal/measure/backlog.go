@@ -27,6 +27,10 @@ var backlogWorkloads = map[string]workload{
 
 // backlogs measures the selected kinds of backlog for the exactly-once programs.
 func (b *bench) backlogs(ctx context.Context) error {
+	if err := b.warmBrokersForBacklog(ctx); err != nil {
+		return err
+	}
+
 	for _, kind := range b.Backlogs {
 		for _, prog := range alternate(b.exactlyOnce(), b.Rounds) {
 			err := b.withPipeline(ctx, prog, results.PartBacklog, func(ctx context.Context, p *pipeline) error {

@@ -50,8 +50,24 @@ func warmUntilQuiet(limit time.Duration, read func() compilerTimes, load func() 
 	}
 }
 
-// warmForBacklog gives a JVM backlogs until its compilers are quiet. The brokers have so small a part in the cost of a
-// backlog that they need no warm-up of their own.
+// warmBrokersForBacklog gives the brokers a backlog of cqrsflow, which has no warm-up of its own. Its first turn would
+// otherwise pay for compiling the brokers' code.
+func (b *bench) warmBrokersForBacklog(ctx context.Context) error {
+	if b.BrokerWarmUp <= 0 {
+		return nil
+	}
+
+	const backlogs = 5
+	return b.withPipeline(ctx, cqrsflowProgram(), "warm-up", func(ctx context.Context, p *pipeline) error {
+		return p.processWarmUpBacklog(ctx, backlogs)
+	})
+}
+
+func cqrsflowProgram() *program {
+	return allPrograms[slices.IndexFunc(allPrograms, func(p *program) bool { return p.name == results.Cqrsflow })]
+}
+
+// warmForBacklog gives a JVM backlogs until its compilers are quiet.
 func (p *pipeline) warmForBacklog(ctx context.Context) (results.WarmUp, error) {
 	if !p.program.isJVM {
 		return results.WarmUp{}, nil
@@ -102,8 +118,7 @@ func (b *bench) warmBrokers(ctx context.Context) error {
 		return nil
 	}
 
-	index := slices.IndexFunc(allPrograms, func(p *program) bool { return p.name == results.Cqrsflow })
-	return b.withPipeline(ctx, allPrograms[index], "warm-up", func(ctx context.Context, p *pipeline) error {
+	return b.withPipeline(ctx, cqrsflowProgram(), "warm-up", func(ctx context.Context, p *pipeline) error {
 		if len(p.compilerTimes(true)) == 0 {
 			log.Print("NO BROKER RUNS ON THIS MACHINE, so their compilers cannot be watched; warm them yourself")
 			return nil
