@@ -15,11 +15,17 @@ import (
 // discardSink is a sink that keeps only its checkpoint.
 type discardSink struct{ at readmodel.Checkpoint }
 
-func (s *discardSink) Open(context.Context, readmodel.Partition) (Session, error)  { return s, nil }
-func (s *discardSink) Checkpoint() (readmodel.Checkpoint, bool)                    { return s.at, false }
+func (s *discardSink) Open(context.Context, readmodel.Partition) (Session, error) { return s, nil }
+func (s *discardSink) Checkpoint() (readmodel.Checkpoint, bool)                   { return s.at, false }
+
 func (s *discardSink) DeadLetters(context.Context) ([]readmodel.DeadLetter, error) { return nil, nil }
-func (s *discardSink) Apply(_ context.Context, b *readmodel.Batch) error           { s.at = b.To; return nil }
-func (s *discardSink) Close() error                                                { return nil }
+
+func (s *discardSink) Apply(_ context.Context, b *readmodel.Batch) error {
+	s.at = b.To
+	return nil
+}
+
+func (s *discardSink) Close() error { return nil }
 
 // A worker releases records as soon as they are applied, so that an idle partition keeps no fetches in memory.
 func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {

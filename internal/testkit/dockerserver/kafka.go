@@ -37,7 +37,8 @@ func Kafka() Spec {
 			"KAFKA_TRANSACTION_STATE_LOG_NUM_PARTITIONS":             "4",
 			"KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR": "1",
 			"KAFKA_SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR":            "1",
-			"KAFKA_HEAP_OPTS":                                        "-Xms256m -Xmx512m",
+
+			"KAFKA_HEAP_OPTS": "-Xms256m -Xmx512m",
 		},
 		Advertise: func(env map[string]string, hostPort string) {
 			env["KAFKA_ADVERTISED_LISTENERS"] = "CLIENT://" + hostPort + ",BROKER://localhost:9094"

@@ -512,8 +512,9 @@ func TestForeignRecords(t *testing.T) {
 		return hs
 	}
 	bad := []*kgo.Record{
-		{Key: []byte("ida")},                                                    // null value, no headers
-		{Key: []byte("ida"), Value: []byte("{}")},                               // no type
+		{Key: []byte("ida")},                      // null value, no headers
+		{Key: []byte("ida"), Value: []byte("{}")}, // no type
+
 		{Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit")}, // no key
 		{Key: []byte("white space"), Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit")},
 		{Key: make([]byte, 300), Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit")},

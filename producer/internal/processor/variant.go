@@ -149,7 +149,8 @@ func (t *trials) decide(cmd *wire.Command, variant string, runVariant func() ([]
 	key := [2]string{cmd.Aggregate, variant}
 	if finished, ok := t.running[key]; ok {
 		select {
-		case <-finished: // the earlier call has returned, so the variant was only slow
+		case <-finished: //nolint:errcheck // Nobody needs the result of the earlier call any more.
+			// That call has returned, so the variant was only slow.
 			delete(t.running, key)
 		default:
 			return nil, errStuck

@@ -68,7 +68,7 @@ func (t *trials) decide(
 	case <-time.After(trialTimeout):
 		t.stuck.Store(key, true)
 		go func() {
-			<-done
+			<-done //nolint:errcheck // Nobody needs the result any more.
 			t.stuck.Delete(key)
 		}()
 		return decision{}, false

@@ -52,8 +52,8 @@ func TestRecordOutlastsABrokenConnection(t *testing.T) {
 	}
 	calls := map[string]*atomic.Int64{"terminated": {}, "cut": {}, "unresponsive": {}}
 	f.cfg.Handle = func(ctx context.Context, record *kgo.Record) (Command, error) {
-		if value := string(record.Value); calls[value].Add(1) == 1 {
-			return Command{}, fmt.Errorf("look up: %w", lookUp[value](ctx))
+		if calls[string(record.Value)].Add(1) == 1 {
+			return Command{}, fmt.Errorf("look up: %w", lookUp[string(record.Value)](ctx))
 		}
 
 		return echo(ctx, record)
