@@ -170,7 +170,7 @@ func appendEvents(ctx context.Context, tx pgx.Tx, events []event.Recorded) error
 	return nil
 }
 
-// Queue implements readmodel.Queued. It queues one INSERT statement for each event and outcome, and those for the totals.
+// Queue implements readmodel.Queued. It queues an INSERT statement for each event and outcome, and the totals.
 func (Model) Queue(_ context.Context, statements *pgx.Batch, batch *readmodel.Batch, _ readmodel.Tables) error {
 	added, isLatest := summarize(batch.Events)
 	for i := range batch.Events {

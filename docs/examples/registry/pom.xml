@@ -16,7 +16,7 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-clients</artifactId>
-      <version>4.4.0</version>
+      <version>3.9.0</version> <!-- Apicurio 2 is built for Kafka 3. -->
     </dependency>
   </dependencies>
   <build>
