@@ -1,0 +1,310 @@
+package table
+
+import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// open requires the column id, unless the options name columns.
+func open(t testing.TB, text string, opts Options) *File {
+	t.Helper()
+	if opts.Columns == nil {
+		opts.Columns = []string{"id"}
+	}
+
+	f, err := Open(strings.NewReader(text), opts)
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, f.Close()) })
+	return f
+}
+
+func rowsOf(t testing.TB, f *File) (rows []*Row) {
+	t.Helper()
+	for row, err := range f.Rows() {
+		require.NoError(t, err)
+		rows = append(rows, row)
+	}
+
+	return rows
+}
+
+// outline returns the line and the id of each row, or its error.
+func outline(f *File) (lines []string) {
+	for row, err := range f.Rows() {
+		if err != nil {
+			lines = append(lines, err.Error())
+		} else {
+			lines = append(lines, fmt.Sprintf("%d %s", row.Place().Line, row.Text("id")))
+		}
+	}
+
+	return lines
+}
+
+func gzipped(t *testing.T, text string) string {
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	_, err := io.WriteString(w, text)
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+	return compressed.String()
+}
+
+func TestEachWayToSaveATableGivesTheSameRows(t *testing.T) {
+	const header, rows = "id,StockCode,price\n", "1,é,2.55\n2,b,3.00\n"
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(header + rows)
+	require.NoError(t, err)
+
+	for name, text := range map[string]string{
+		"clean":               header + rows,
+		"gzip":                gzipped(t, header+rows),
+		"UTF-16":              utf16,
+		"German Excel":        "\ufeffUmsatz;;\r\n;;\r\nID;Stock Code;PRICE\r\n1;é;2,55\r\n;;\r\n2;b;3,00\r\n;;\r\n",
+		"CR":                  strings.ReplaceAll(header+rows, "\n", "\r"),
+		"no last line end":    header + strings.TrimSpace(rows),
+		"tabs":                "id\tnote\tstock_code\tprice\n1\t\té\t2.55\n2\t\tb\t3.00\n",
+		"bars":                "id|stock-code|price\n1|é|2.55\n2|b|3.00\n",
+		"sep line":            "sep=;\nid;StockCode;price\n1;é;2.55\n2;b;3.00\n",
+		"whitespace":          " id  StockCode price\r\n 1 é   2.55\r\n\r\n 2\tb 3.00\r\n",
+		"spaces and quotes":   "id , \"StockCode\", price\n1, \"é\", 2.55 \n   \n\"2\",\" b \",\"3.00\"\n",
+		"wrapped header":      "id,\"Stock\nCode\",price\n" + rows,
+		"title with a quote":  "\"Sales\n# 5\" nails\n" + header + rows,
+		"title like a column": "ID,,\n" + header + rows,
+		"empty last columns":  "id,StockCode,price,,\n1,é,2.55,,\n2,b,3.00\n",
+		"separator at ends":   header + "1,é,2.55,\n2,b,3.00,\n",
+		"row numbers":         ",id,StockCode,price\n0,1,é,2.55\n1,2,b,3.00\n",
+		"decomposed accent":   header + "1,e\u0301,2.55\n2,b,3.00\n",
+		"JSON Lines": `{"id":1,"stock_code":"\u00e9","price":2.55}` + "\r\n \n" +
+			`{"price":"3.00","ID":"2","stockCode":"b"}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := open(t, text, Options{})
+			var got []string
+			for _, row := range rowsOf(t, f) {
+				again, err := f.RowAt(row.Place())
+				require.NoError(t, err)
+				assert.Equal(t, row, again)
+
+				got = append(got,
+					fmt.Sprintln(row.Place().Number, row.Int("id"), row.Text("StockCode"), row.Decimal("price")))
+				require.NoError(t, row.Err())
+			}
+
+			assert.Equal(t, []string{"1 1 é 2.55\n", "2 2 b 3.00\n"}, got)
+		})
+	}
+}
+
+func TestTheEncodingCanBeNamed(t *testing.T) {
+	f := open(t, "id\nM\xfcller\n", Options{Encoding: charmap.Windows1252})
+	assert.Equal(t, []string{"2 Müller"}, outline(f))
+}
+
+func TestOpenSaysWhyItRefusesAFile(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                                 "the file is empty",
+		"\ufeff\r\n":                       "the file is empty",
+		"PK\x03\x04\xff":                   "save the sheet as CSV",
+		"\xd0\xcf\x11\xe0":                 "save the sheet as CSV",
+		"id,n\r\n1,2\r\nM\xfcller,3":       "line 3: the text is not valid UTF-8",
+		"i\x00d\x00,\x00x\x00":             "--encoding=utf-16le",
+		"Sales\nid;count\n1;2\n":           `line 2, which lacks "n", and has "id", "count"`,
+		"id,n,Stock Code,stock_code\n":     `line 1: the columns "Stock Code" and "stock_code" have the same name`,
+		"[\n {\"id\":1}\n]":                "JSON array",
+		`{"id":1,"count":2}`:               `no row has the members "n"; line 1 has "id", "count"`,
+		strings.Repeat("x\n", 50) + "id,n": "the first 50 lines have no header",
+	} {
+		_, err := Open(strings.NewReader(text), Options{Columns: []string{"id", "n"}})
+		assert.ErrorIs(t, err, event.ErrMalformed, text)
+		assert.ErrorContains(t, err, want, text)
+	}
+}
+
+func TestATruncatedArchiveIsRefused(t *testing.T) {
+	compressed := gzipped(t, "id\n1\n2\n")
+	_, err := Open(strings.NewReader(compressed[:len(compressed)-4]), Options{Columns: []string{"id"}})
+	assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
+}
+
+func TestAMalformedRowIsReportedWithItsLineAndReadingContinues(t *testing.T) {
+	for row, want := range map[string]string{
+		"x,2,55,a":        "the row has 4 cells, but the header has 3",
+		"x,2,55,":         "the row has 4 cells, but the header has 3",
+		"x,2":             "the row has only 2 of the header's 3 cells",
+		"ID,N,Note":       "repeats the header",
+		"\ufeffn,id,note": "repeats the header",
+		"Subtotal,12,":    "totals",
+		`x,"2"5,a`:        "a quoted cell is not closed",
+		`5" x,2,"a`:       "a quoted cell is not closed",
+	} {
+		got := outline(open(t, "id,n,note\n\na,1,\"two\r\nlines\"\n"+row+"\nz,3,5\" nails\n", Options{}))
+		require.Len(t, got, 3, row)
+		assert.Equal(t, "3 a", got[0])
+		assert.Regexp(t, "^line 5: .*"+want, got[1])
+		assert.Equal(t, "6 z", got[2])
+	}
+}
+
+func TestAValueWithoutAColumnNameIsRefused(t *testing.T) {
+	assert.Equal(t, []string{"line 2: cell 3 has a value, but its column has no name in the header"},
+		outline(open(t, "id,price,\na,2,55\n", Options{})))
+}
+
+func TestAnUnclosedQuoteDoesNotSwallowRowsSilently(t *testing.T) {
+	got := outline(open(t, "id,note\na,\"open\nb,x\nc,\"y\"\nd,z\n", Options{}))
+	require.Len(t, got, 2)
+	assert.Contains(t, got[0], "line 2: a quoted cell is not closed")
+	assert.Equal(t, "5 d", got[1])
+}
+
+func TestTotalsAreToldFromData(t *testing.T) {
+	assert.Equal(t, []string{"2 a", "line 3: the row looks like a row of totals; delete it"},
+		outline(open(t, "id;n\na;1,5\nSumme:;1,5\n;\n", Options{})))
+	assert.Equal(t, []string{"2 Total", "3 a"}, outline(open(t, "id,n\nTotal,1\na,2\n", Options{})))
+	assert.Equal(t, []string{"2 a", "3 Total"}, outline(open(t, "id,n\na,x\nTotal,y\n", Options{})))
+	assert.Equal(t, []string{"2 total", "3 total"}, outline(open(t, "id,n\ntotal,1\ntotal,2\n", Options{})))
+}
+
+func TestAMalformedLineOfJSONIsReportedAndReadingContinues(t *testing.T) {
+	for _, line := range []string{
+		`{"id":`, `{"id"`, `{"id":1,}`, `[1]`, `{"id":1}{"id":2}`, `{"id":1,"id":2}`, `{"id":1,"ID":2}`, `{"id":"\ud800"}`,
+	} {
+		got := outline(open(t, "{\"id\":\"a\"}\n"+line+"\n{\"id\":\"z\"}", Options{}))
+		require.Len(t, got, 3, line)
+		assert.Regexp(t, "^line 2: ", got[1], line)
+		assert.Equal(t, "3 z", got[2])
+	}
+}
+
+func TestARowHasAtMost4MiB(t *testing.T) {
+	for name, format := range map[string][2]string{
+		"CSV": {"id,n\na,1\n", "b,%s"}, "whitespace": {"id n\na 1\n", "b %s"}, "JSON": {"\n{\"id\":1}\n", `{"id":"%s"}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			text := func(size int) string {
+				return format[0] + fmt.Sprintf(format[1], strings.Repeat("x", size-len(format[1])+len("%s"))) + "\n"
+			}
+
+			assert.Len(t, rowsOf(t, open(t, text(maxRowBytes), Options{})), 2)
+			assert.Equal(t, []string{"line 3: " + errTooLong.Error()}, outline(open(t, text(maxRowBytes+1), Options{}))[1:])
+		})
+	}
+}
+
+func TestAnUnclosedQuoteTakesBoundedMemory(t *testing.T) {
+	f := open(t, "id,n\na,\"open\n"+strings.Repeat("b,"+strings.Repeat("x", 1021)+"\n", 40<<10), Options{})
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	got := outline(f)
+	runtime.ReadMemStats(&after)
+
+	assert.Equal(t, []string{"line 2: " + errTooLong.Error()}, got)
+	assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(36<<20))
+}
+
+func TestPlacesStayCorrectAcrossBuffers(t *testing.T) {
+	text := "id,note\r\n"
+	for i := range 500 {
+		text += fmt.Sprintf("%d,\"%s\r\n\"\r\n\r\n", i, strings.Repeat("x", i*3))
+	}
+
+	f := open(t, text, Options{})
+	rows := rowsOf(t, f)
+	require.Len(t, rows, 500)
+	for i, row := range rows {
+		again, err := f.RowAt(row.Place())
+		require.NoError(t, err)
+		assert.EqualValues(t, i, again.Int("id"))
+		assert.EqualValues(t, 2+3*i, again.Place().Line)
+	}
+}
+
+func TestTheCopyHasNoName(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	open(t, "id\n1\n", Options{})
+
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Empty(t, entries)
+}
+
+func FuzzRowsSurviveTheWriter(f *testing.F) {
+	for _, seed := range []string{"id;n\n'=1;1.234\nb;2,5\n", "id n\n1 01/02/03\n", `{"id":"a","n":{"m":[1]}}`} {
+		f.Add(seed)
+	}
+
+	f.Fuzz(func(t *testing.T, text string) {
+		original, err := Open(strings.NewReader(text), Options{Columns: []string{"id"}})
+		if err != nil {
+			return
+		}
+		defer original.text.Discard()
+
+		for row, err := range original.Rows() {
+			if err != nil || !row.Has("id") {
+				continue
+			}
+
+			again := rowsOf(t, open(t, refused(t, original, "no", row), Options{}))
+			require.Len(t, again, 1)
+			require.Equal(t, row.Columns(), again[0].Columns())
+			for _, column := range row.Columns() {
+				assert.Equal(t, row.Text(column), again[0].Text(column))
+				assert.Equal(t, row.Time(column), again[0].Time(column))
+				if n := row.Decimal(column); n != "" {
+					assert.Equal(t, n, again[0].Decimal(column))
+				}
+			}
+		}
+	})
+}
+
+func BenchmarkAMillionRows(b *testing.B) {
+	const rows = 1_000_000
+	for name, format := range map[string][2]string{
+		"CSV": {"id,StockCode,Description,Quantity,InvoiceDate,UnitPrice,CustomerID,Country\n",
+			"%d,85123A,WHITE HANGING HEART,6,2010-12-01 08:26:00,2.55,17850,United Kingdom\n"},
+		"JSON": {"", `{"id":%d,"StockCode":"85123A","Description":"WHITE HANGING HEART","Quantity":6,` +
+			`"InvoiceDate":"2010-12-01T08:26:00Z","UnitPrice":2.55,"CustomerID":17850,"Country":"United Kingdom"}` + "\n"},
+	} {
+		b.Run(name, func(b *testing.B) {
+			text := []byte(format[0])
+			for i := range rows {
+				text = fmt.Appendf(text, format[1], i)
+			}
+
+			b.ReportAllocs()
+			for b.Loop() {
+				f, err := Open(bytes.NewReader(text), Options{Columns: []string{"id"}})
+				require.NoError(b, err)
+				for row, err := range f.Rows() {
+					if err == nil {
+						_, _, _ = row.Text("id"), row.Text("StockCode"), row.Int("Quantity")
+						_, _ = row.Time("InvoiceDate"), row.Fixed("UnitPrice", 2)
+						err = row.Err()
+					}
+					if err != nil {
+						b.Fatal(err)
+					}
+				}
+
+				require.NoError(b, f.Close())
+			}
+		})
+	}
+}

@@ -1,0 +1,98 @@
+package table
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+)
+
+// reasonColumn is the column that a [Writer] adds.
+const reasonColumn = "import_error"
+
+// header has the names of the cells of a row: the header of CSV, or the names of the members of a JSON object.
+type header struct {
+	names   []string       // one for each cell; can be empty
+	columns []string       // names, without the empty ones and reasonColumn
+	indexes map[string]int // by Key, for columns
+	reason  int            // the index of reasonColumn, or -1
+	width   int            // the number of cells up to the last one that has a name
+}
+
+func newHeader(names []string, line int64) (*header, error) {
+	h := &header{names: names, indexes: map[string]int{}, reason: -1}
+	reasonKey := Key(reasonColumn)
+	for i, name := range names {
+		if name == "" {
+			continue
+		}
+
+		key := Key(name)
+		if first, isTaken := h.indexes[key]; isTaken {
+			return nil, errorAt(line, "the columns %.60q and %.60q have the same name; rename or delete one",
+				names[first], name)
+		}
+
+		h.indexes[key], h.width = i, i+1
+		if key == reasonKey {
+			h.reason = i
+		} else {
+			h.columns = append(h.columns, name)
+		}
+	}
+
+	delete(h.indexes, reasonKey)
+	return h, nil
+}
+
+func (h *header) index(column string) (int, bool) {
+	var buffer [64]byte // keeps the key off the heap
+	i, found := h.indexes[string(appendKey(buffer[:0], column))]
+	return i, found
+}
+
+// Key returns the form in which names are compared. It has no letter case, spaces, underscores or hyphens.
+func Key(name string) string { return string(appendKey(nil, name)) }
+
+func appendKey(key []byte, name string) []byte {
+	start := len(key)
+	for i := range len(name) {
+		switch b := name[i]; {
+		case b >= utf8.RuneSelf:
+			return append(key[:start], unicodeKey(name)...)
+		case 'A' <= b && b <= 'Z':
+			key = append(key, b-'A'+'a')
+		case b > ' ' && b != '_' && b != '-':
+			key = append(key, b)
+		}
+	}
+
+	return key
+}
+
+func unicodeKey(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r <= ' ' || r == '_' || r == '-' || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) {
+			return -1
+		}
+
+		return r
+	}, cases.Fold().String(norm.NFKC.String(name)))
+}
+
+// list returns names for a message.
+func list(names []string) string {
+	const most = 30
+	var quoted []string
+	for _, name := range names[:min(len(names), most)] {
+		quoted = append(quoted, fmt.Sprintf("%.60q", name))
+	}
+	if len(names) > most {
+		quoted = append(quoted, "…")
+	}
+
+	return strings.Join(quoted, ", ")
+}
