@@ -138,7 +138,7 @@ linters:
             - {pkg: github.com/cqrsflow/cqrsflow/query/server, desc: "rule 3: examples use only the supported API"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/enginetest, desc: "rule 3: examples use only the supported API"}
         3-no-examples:
-          files: ["**/*.go", "!${config-path}/examples/**", "!${config-path}/docs/examples/**", "!${config-path}/cmd/**", "!${config-path}/internal/app/cdnow/**",
+          files: ["**/*.go", "!${config-path}/examples/**", "!${config-path}/docs/examples/**", "!${config-path}/cmd/**",
             "!${config-path}/integration/**", "!${config-path}/internal/testkit/**", "!${config-path}/consumers/enginetest/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/examples, desc: "rule 3: only tests and cmd know the sample shop"}
@@ -181,6 +181,7 @@ linters:
             - "!${config-path}/*.go"
             - "!${config-path}/internal/app/**"
             - "!${config-path}/cli/**"
+            - "!${config-path}/imports/server/**"
             # The features.
             - "!${config-path}/auth/**"
             - "!${config-path}/consumers/connectors/**"

@@ -3,6 +3,7 @@ package cli
 import (
 	"github.com/alecthomas/kong"
 
+	importserver "github.com/cqrsflow/cqrsflow/imports/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/app/tool"
@@ -37,10 +38,10 @@ type cli struct {
 
 	Migrate migrateCmd `cmd:"" group:"Run" help:"Prepare an upgrade or a rollback to this program: create its topics and build its read models, while the previous release keeps running. Takes the settings of serve."`
 
-	Publish  subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is refused."`
-	Import   importCmd          `cmd:"" group:"Streams" help:"Import commands from a file."`
-	Stream   streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
-	Refusals refusalsCmd        `cmd:"" group:"Streams" help:"List the commands that were refused, by sender, code and time."`
+	Publish  subcommand.Publish   `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is refused."`
+	Import   importserver.Command `cmd:"" group:"Streams" help:"Import a CSV or JSON Lines file as commands. Exits with 1 if a row is refused, or a saga fails."`
+	Stream   streamCmd            `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
+	Refusals refusalsCmd          `cmd:"" group:"Streams" help:"List the commands that were refused, by sender, code and time."`
 
 	Consumer   consumerCmd   `cmd:"" group:"Consumers" help:"List, pause, resume, move and forget consumers of all kinds."`
 	Projection projectionCmd `cmd:"" group:"Consumers" help:"List, rebuild and roll back projections."`
@@ -68,7 +69,7 @@ func newCLI(prog *program.Program) *cli {
 		Dev:        newDevCmd(prog),
 		Serve:      newServeCmd(prog),
 		Migrate:    newMigrateCmd(prog),
-		Import:     newImportCmd(),
+		Import:     importserver.NewCommand(),
 		Consumer:   newConsumerCmd(),
 		Jobs:       newJobsCmd(prog),
 		Operations: operationsCmd{OpsFlags: newOperatorFlags()},
@@ -101,14 +102,7 @@ func grammar(prog *program.Program) (any, []kong.Option) {
 		}
 	}
 
-	hideUnusedImport := kong.PostBuild(func(parser *kong.Kong) error {
-		for _, command := range parser.Model.Children {
-			command.Hidden = command.Name == "import" && len(prog.Imports) == 0
-		}
-
-		return nil
-	})
-	return newCLI(prog), append(options, hideUnusedImport)
+	return newCLI(prog), options
 }
 
 // newOpsFlags returns the flags of a subcommand that calls the operations port.

@@ -192,13 +192,13 @@ func TestUsage(t *testing.T) {
 			err:  "can't be used together",
 		},
 		"no file": {
-			args: []string{"import", "cdnow", "/does/not/exist", "--kafka-brokers", "a:1"},
+			args: []string{"import", "cdnow", "/does/not/exist", "--dry-run"},
 			code: 1,
 			err:  "no such file",
 		},
 		"no such data": {
-			args: []string{"import", "cdnow", "-", "--kafka-brokers", "a:1"}, code: 1,
-			err: "-: malformed: the file is empty",
+			args: []string{"import", "cdnow", "-", "--dry-run"}, code: 1,
+			err: "-: the file is empty",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -456,30 +456,5 @@ func TestPublish(t *testing.T) {
 	code, out, _ := runCLI(t, "", environ, "publish", "order/o-3", "pay")
 	if code != 1 || !strings.Contains(out, "rejected  order_not_found: ") {
 		t.Errorf("for people: %d\n%s", code, out)
-	}
-}
-
-func TestImportCDNOW(t *testing.T) {
-	environ := processing(t)
-	file := filepath.Join(t.TempDir(), "cdnow.txt")
-	if err := os.WriteFile(file,
-		[]byte("customer_id date number_of_cds dollar_value\n00001 19970101 1 11.77\n00002 19970112 5 77.00\n"),
-		0o600); err != nil {
-		t.Fatal(err)
-	}
-
-	code, out, errs := runCLI(t, "", environ, "import", "cdnow", file)
-	if want := "4 commands: 4 accepted\n"; code != 0 || out != want || errs != "" {
-		t.Errorf("%d: %q, want %q\n%s", code, out, want, errs)
-	}
-
-	code, out, _ = runCLI(t, "", environ, "import", "cdnow", file)
-	if code != 0 || !strings.Contains(out, "everything had been imported before, nothing changed") {
-		t.Errorf("second: %d: %s", code, out)
-	}
-
-	code, out, _ = runCLI(t, "", environ, "import", "cdnow", "--json", file)
-	if code != 0 || !strings.Contains(out, `"before": 4`) {
-		t.Errorf("JSON: %d: %s", code, out)
 	}
 }

@@ -45,9 +45,7 @@ func TestCompare(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	if code, out, errs := runCLI(t, "", kafka, "import", "cdnow", "--no-wait", cdnowFile(t, 200)); code != 0 {
-		t.Fatal(out, errs)
-	}
+	publishPurchases(t, address, 200)
 
 	page := filepath.Join(t.TempDir(), "report.html")
 	for name, c := range map[string]struct {

@@ -5,22 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"golang.org/x/sync/errgroup"
-
-	"github.com/cqrsflow/cqrsflow/cli/internal/importer"
+	importserver "github.com/cqrsflow/cqrsflow/imports/server"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/backup"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/progress"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
@@ -54,10 +48,11 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	}
 
 	if c.Import != "" {
-		session.commands, err = readImport(env, "", c.Import)
+		session.file, err = importserver.CheckWithFirstImport(env, c.Import, settings, session.display)
 		if err != nil {
 			return err
 		}
+		defer session.file.Close()
 	}
 
 	session.hasOwnPostgres = !settings.Has("postgres.url")
@@ -142,8 +137,8 @@ type devSession struct {
 	display   *progress.Display
 	// hasOwnPostgres is true if PostgreSQL is embedded.
 	hasOwnPostgres bool
-	// commands are the commands to import.
-	commands []catalog.Imported
+	// file is the file to import, or nil.
+	file *importserver.Checked
 }
 
 // catchUpBarDelay is how long dev waits for readiness before it shows a progress bar.
@@ -174,54 +169,28 @@ func (d *devSession) onStarted(ctx context.Context, system *app.System) error {
 	}
 
 	d.printWelcome(system, notes)
-	if len(d.commands) == 0 {
+	if d.file == nil {
 		return nil
 	}
 
-	report, err := d.importAll(ctx, system)
-	if ctx.Err() != nil {
-		return nil
-	}
-	if report != nil {
-		fmt.Fprintf(d.Stdout, "import: %s\n", report)
-	}
+	isComplete, err := d.file.Run(ctx, importserver.System{
+		Settings: system.Settings,
+		Program:  system.Program,
+		Sender:   system.Senders.ForService(program.CommandLine),
+		Client:   system.Client,
+		Kafka:    system.Kafka,
+		Pool:     system.Consumers.Store.Pool(),
+	}, d.display, d.Renaming(d.Stdout))
 
-	if err != nil {
-		// A failed import does not end dev: the data can still be used, and the import can be repeated.
+	// A failed import does not end dev: the data can still be used, and the import can be repeated.
+	switch {
+	case ctx.Err() != nil:
+	case err != nil:
 		fmt.Fprintf(d.Stderr, "import: %v\n", err)
-		return nil
+	case isComplete:
+		fmt.Fprintf(d.Stdout, "All read models are complete, %.1f s after the start.\n",
+			time.Since(d.startTime).Seconds())
 	}
 
-	fmt.Fprintf(d.Stdout, "All read models are complete, %.1f s after the start.\n", time.Since(d.startTime).Seconds())
 	return nil
-}
-
-// importAll publishes the commands and waits until all projections and reactors have processed the resulting events.
-func (d *devSession) importAll(ctx context.Context, system *app.System) (*importer.Report, error) {
-	importBar := d.display.Bar("import", int64(len(d.commands)))
-	projectionsBar := d.display.Bar("projections", 0)
-	defer importBar.Abandon()
-	defer projectionsBar.Abandon()
-	var published atomic.Bool
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error {
-		groups := consumerGroups(system.Settings, system.Program, kadm.NewClient(system.Client))
-		isPublishing := func() bool { return !published.Load() }
-		return consumerlag.Wait(ctx, system.Client, groups, isPublishing, projectionsBar.Set)
-	})
-
-	sender := system.Senders.ForService(program.CommandLine)
-	report, err := importer.Run(ctx, sender, system.Program.Types, d.commands, importBar.Add)
-	if err == nil {
-		importBar.Done()
-	}
-
-	importBar.Abandon()
-	published.Store(true)
-	if waitErr := group.Wait(); waitErr != nil {
-		return &report, errors.Join(err, waitErr)
-	}
-
-	projectionsBar.Done()
-	return &report, err
 }

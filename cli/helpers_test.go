@@ -12,16 +12,22 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop/cdnow"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated pages in docs")
@@ -77,6 +83,40 @@ func cdnowFile(t *testing.T, n int) string {
 	}
 
 	return path
+}
+
+// publishPurchases sends the commands of the first n purchases to a system without PostgreSQL, which import needs.
+func publishPurchases(t *testing.T, brokers string, n int) {
+	t.Helper()
+	file, err := os.Open(cdnowFile(t, n))
+	require.NoError(t, err)
+	defer file.Close()
+	commands, err := cdnow.Import.Read(file)
+	require.NoError(t, err)
+
+	publisher, err := producerserver.NewPublisher(t.Context(), producerserver.PublisherConfig{
+		Kafka: []kgo.Opt{kgo.SeedBrokers(brokers)}, Aggregates: []string{"order"},
+	})
+	require.NoError(t, err)
+	defer publisher.Close()
+
+	var open sync.WaitGroup
+	defer open.Wait()
+	for _, purchase := range commands {
+		body, err := codec.Marshal(purchase.Body)
+		require.NoError(t, err)
+
+		open.Add(1)
+		done := func(outcome wire.Outcome, err error) {
+			defer open.Done()
+			assert.NoError(t, err)
+			assert.Equal(t, event.Accepted, outcome.Kind)
+		}
+		command := wire.Command{Type: codec.Name(purchase.Body), Stream: purchase.Stream, Time: purchase.Time}
+		if err := publisher.Enqueue(t.Context(), command, "order", codec.ContentTypeProtobuf, body, done); err != nil {
+			done(wire.Outcome{}, err)
+		}
+	}
 }
 
 // documentedProgram is the shop, with the features that have subcommands only if a program uses them.

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"bytes"
-	"compress/gzip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/cqrsflow/cqrsflow/internal/app/cdnow"
 )
 
 func TestPublishLimitsItsBody(t *testing.T) {
@@ -65,15 +61,4 @@ func TestFilesOfSubcommandsAreLimited(t *testing.T) {
 
 	_, err := readDigests(file)
 	assert.ErrorContains(t, err, "larger than the limit of 16 MiB")
-}
-
-func TestAnImportIsLimitedAfterDecompression(t *testing.T) {
-	var file bytes.Buffer
-	zipper := gzip.NewWriter(&file)
-	_, err := zipper.Write([]byte(head + strings.Repeat("00001 19970101 1 11.77\n", 200_000)))
-	require.NoError(t, err)
-	require.NoError(t, zipper.Close())
-
-	_, err = cdnow.Parse(&file)
-	require.ErrorContains(t, err, "larger than the limit of 4 MiB")
 }

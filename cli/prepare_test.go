@@ -5,7 +5,6 @@ package cli
 import (
 	"bytes"
 	"context"
-	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -15,13 +14,12 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
 )
 
@@ -39,17 +37,19 @@ func quoteByQuery(ctx context.Context, _ event.StreamID, book *freightv1.Book) e
 	return nil
 }
 
-// readBooking reads a file that contains one booking in JSON.
-func readBooking(r io.Reader) ([]catalog.Imported, error) {
-	text, err := io.ReadAll(r)
-	if err != nil {
-		return nil, err
-	}
+// booking is an import whose rows book the parcel "imported".
+var booking = imports.Spec{
+	Name:    "booking",
+	Columns: []string{"zone"},
+	Key:     func(*imports.Row) string { return "i-1" },
+	Commands: func(rows []*imports.Row) ([]imports.Command, error) {
+		book := &freightv1.Book{Zone: rows[0].Text("zone")}
+		if rows[0].Has("priceCents") {
+			book.PriceCents = rows[0].Int("priceCents")
+		}
 
-	book := &freightv1.Book{}
-	source := event.Metadata{"file": "old.csv"}
-	imported := catalog.Imported{ID: "i-1", Stream: "imported", Body: book, Metadata: source}
-	return []catalog.Imported{imported}, codec.Unmarshal(codec.ContentTypeJSON, text, book)
+		return []imports.Command{{Stream: "imported", Body: book, Metadata: event.Metadata{"file": "old.csv"}}}, nil
+	},
 }
 
 func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
@@ -57,8 +57,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 	testmode.RequireServers(t)
 
 	const freePort = "127.0.0.1:0"
-	parts := append(freight.Parts(quoteByQuery),
-		program.PartOf(catalog.Entry{Import: &catalog.Import{Name: "booking", Read: readBooking}}),
+	parts := append(freight.Parts(quoteByQuery), imports.Part(booking),
 		compare.Part(), embedded.Config{Kafka: freePort}.Part())
 	cfg := cqrsflow.Config{
 		DataDir: t.TempDir(), OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler),

@@ -103,7 +103,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 	buy := func(when string, purchases int) {
 		t.Helper()
 		code, out, errs := runCLI(t, "", nil, "import", "cdnow", cdnowFile(t, purchases), "--kafka-brokers", kafka,
-			"--by", "on-call")
+			"--postgres-url", db.URL(), "--by", "on-call")
 		if code != 0 {
 			t.Fatalf("%s: %d\n%s%s", when, code, out, errs)
 		}

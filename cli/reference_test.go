@@ -160,11 +160,8 @@ func sortByGroup(commands []*kong.Node) []*kong.Node {
 
 // availability says which programs have a command.
 func availability(prog *program.Program, name string) string {
-	switch name {
-	case initCommand.Name:
+	if name == initCommand.Name {
 		return "only the `cqrsflow` binary"
-	case "import":
-		return "the sample shop"
 	}
 
 	hasName := func(command program.Command) bool { return command.Name == name }

@@ -11,7 +11,7 @@ import (
 // [Address]).
 //
 // An ID consists of 1 to 128 bytes of [A-Za-z0-9._:-]. It must not consist only of dots, because "." and ".." have a
-// special meaning in URL paths.
+// special meaning in URL paths. [StreamIDOf] turns any other key into an ID.
 type StreamID string
 
 // PartitionKey returns the part of the ID before its first colon, or the whole ID if it has no colon. The key of both

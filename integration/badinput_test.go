@@ -126,7 +126,9 @@ func TestErrorsNameCauseAndFix(t *testing.T) {
 			return []string{"publish", "order/o-1", "annotate", `{"text":`, "--data", dev.Dir}
 		}, 1, []string{"malformed"}},
 		"import: no Kafka": {func(t *testing.T) []string {
-			return []string{"import", "cdnow", "testdata/cdnow.txt.gz", "--kafka-brokers", unreachable}
+			return []string{
+				"import", "cdnow", "testdata/cdnow.txt.gz", "--kafka-brokers", unreachable, "--data", dev.Dir,
+			}
 		}, 1, []string{unreachable, "CQRSFLOW_KAFKA_BROKERS"}},
 		"import: not such a file": {func(t *testing.T) []string {
 			return []string{"import", "cdnow", "main_test.go", "--data", dev.Dir}

@@ -1,5 +1,6 @@
 // Package part defines the type that [github.com/cqrsflow/cqrsflow.Part] is an alias of. It lets the packages
-// projection, reactor and subscriber return a part without linking the server. Applications need not import it.
+// projection, reactor, subscriber and imports return a part without linking the server. Applications need not import
+// it.
 package part
 
 import "github.com/cqrsflow/cqrsflow/internal/base/hidden"
@@ -8,5 +9,5 @@ import "github.com/cqrsflow/cqrsflow/internal/base/hidden"
 // Applications call it [github.com/cqrsflow/cqrsflow.Part]. The zero value is invalid.
 type Part struct{ content } //nolint:unused // package hidden uses its methods
 
-// content is the Spec of a consumer, or a value of package app.
+// content is the Spec of a consumer or of an import, or a value of package app.
 type content = hidden.Value[any] //nolint:unused // as above

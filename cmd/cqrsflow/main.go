@@ -14,13 +14,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/replies"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/baskets"
+	"github.com/cqrsflow/cqrsflow/examples/shop/cdnow"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/orderlines"
 	"github.com/cqrsflow/cqrsflow/extras/console"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/extras/otlp"
 	"github.com/cqrsflow/cqrsflow/gateway"
-	"github.com/cqrsflow/cqrsflow/internal/app/cdnow"
+	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
@@ -30,7 +31,7 @@ func main() {
 	orders := compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}
 
 	parts := append(shop.Parts(),
-		cdnow.Part(),
+		imports.Part(cdnow.Import),
 		accounts.Part(),
 		oidc.Part(),
 		gateway.Part(),

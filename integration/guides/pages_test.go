@@ -184,6 +184,7 @@ func TestGuidesQuoteTheExamples(t *testing.T) {
 	boxOffice := writeTutorialModule(t)
 
 	for guide, dirs := range map[string][]string{
+		"import":       {"../../imports"},
 		"lists":        {ticket},
 		"projections":  {ticket},
 		"sagas":        {ticket},

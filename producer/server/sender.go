@@ -44,6 +44,9 @@ type Sender struct {
 	sender principal.Principal
 }
 
+// Signs reports whether the commands get a signature, which needs keys.
+func (s Sender) Signs() bool { return s.signer != nil }
+
 // CheckBacklog is like Publisher.CheckBacklog, for a sender who waits until the deadline of ctx.
 func (s Sender) CheckBacklog(ctx context.Context, command *wire.Command) error {
 	deadline, hasDeadline := ctx.Deadline()

@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -153,9 +153,9 @@ func (c *lagCounter) count(ctx context.Context, client *kgo.Client, key groupPar
 	sample := lagSample{next: next, end: end, lag: max(0, end-next)}
 	if !changed && sample.lag > 0 {
 		span := partitionlog.Span{Topic: key.topic, Partition: key.partition, From: next, To: end}
-		hasRecords, err := consumerlag.HasRecords(ctx, client, span)
+		isBehind, err := hasRecords(ctx, client, span)
 		sample.verified = err == nil
-		if sample.verified && !hasRecords {
+		if sample.verified && !isBehind {
 			sample.lag = 0
 		}
 	}
@@ -187,4 +187,20 @@ func TotalLag(partitions []operator.FlowPartition) int64 {
 	}
 
 	return total
+}
+
+// hasRecords reports whether the span contains a record that is not a transaction marker. A partition can end with
+// several markers, one for each process that writes to it.
+func hasRecords(ctx context.Context, client *kgo.Client, span partitionlog.Span) (bool, error) {
+	const (
+		maxMarkers = 100 // a longer span is assumed to contain records
+		timeout    = time.Second
+	)
+	if span.To-span.From > maxMarkers {
+		return true, nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return partitionlog.Find(ctx, client, span, func(*kgo.Record) bool { return true })
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
@@ -43,7 +44,7 @@ type Catalog struct {
 	Composites  []compose.Route
 	Routes      []routeapi.Route
 	Workers     []Worker
-	Imports     []Import
+	Imports     []imports.Spec
 	Prepares    []preparer.Func
 	// Removed contains the names of parts that earlier releases had.
 	Removed []string

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
+	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
@@ -58,5 +59,5 @@ type Entry struct {
 	Policies string
 	// Schema contains .proto files, of which only the comments are used.
 	Schema fs.FS
-	Import *Import
+	Import *imports.Spec
 }

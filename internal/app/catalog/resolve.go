@@ -64,7 +64,7 @@ func resolve(builtins Builtins, types []*aggregates.Type, entries []Entry) (Cata
 	// The order matters: queries refer to read models, and routes must not use the paths of queries.
 	steps := []func(Entry) error{
 		r.addList, r.addProjection, r.addIndexes, r.addReactor, r.addOutbound, r.addSubscriber,
-		r.addQuery, r.addComposite, r.addRoute, r.addWorker, r.addPrepare,
+		r.addQuery, r.addComposite, r.addRoute, r.addWorker, r.addPrepare, r.addImport,
 	}
 	for _, step := range steps {
 		for _, entry := range entries {
@@ -82,9 +82,6 @@ func resolve(builtins Builtins, types []*aggregates.Type, entries []Entry) (Cata
 		r.catalog.Removed = append(r.catalog.Removed, entry.Removed...)
 		if entry.Policies != "" {
 			r.catalog.Policies = append(r.catalog.Policies, entry.Policies)
-		}
-		if entry.Import != nil {
-			r.catalog.Imports = append(r.catalog.Imports, *entry.Import)
 		}
 	}
 

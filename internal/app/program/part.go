@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
+	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/part"
@@ -37,6 +38,8 @@ func unwrap(p part.Part) unwrapped {
 		return unwrapped{entry: &catalog.Entry{Reactor: &content}}
 	case subscriber.Spec:
 		return unwrapped{entry: &catalog.Entry{Subscriber: &content}}
+	case imports.Spec:
+		return unwrapped{entry: &catalog.Entry{Import: &content}}
 	default:
 		return unwrapped{}
 	}

@@ -49,6 +49,9 @@ func New(w io.Writer) *Display { return newDisplay(w, IsTerminal(w)) }
 
 func newDisplay(w io.Writer, showsBars bool) *Display { return &Display{out: w, showsBars: showsBars} }
 
+// ShowsBars reports whether the bars are visible.
+func (d *Display) ShowsBars() bool { return d.showsBars }
+
 // Write writes above the bars.
 func (d *Display) Write(p []byte) (int, error) {
 	d.mu.Lock()

@@ -31,6 +31,10 @@ type fetcher struct {
 	uncommitted bool
 }
 
+func newFetcher(client *kgo.Client, span Span) *fetcher {
+	return &fetcher{client: client, topic: span.Topic, partition: span.Partition, leader: unknownLeader}
+}
+
 const (
 	// fetchBytes limits the size of a response, measured as the broker stores the batches. A larger batch is returned
 	// alone.

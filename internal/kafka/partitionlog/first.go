@@ -26,7 +26,7 @@ type Unread struct {
 // FirstUnread finds the first record of a span that is neither a marker nor aborted. It reads only the headers of
 // batches, so its memory does not depend on what a sender has written. Errors wrap event.ErrUnavailable.
 func FirstUnread(ctx context.Context, client *kgo.Client, span Span) (unread Unread, err error) {
-	source := &fetcher{client: client, topic: span.Topic, partition: span.Partition, leader: unknownLeader}
+	source := newFetcher(client, span)
 	for next := span.From; next < span.To && !unread.Exists; {
 		fetched := source.fetch(ctx, next)
 		if err := unread.scan(fetched, source.uncommitted); err != nil {

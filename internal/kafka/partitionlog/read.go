@@ -55,7 +55,16 @@ func Read(
 	onStuck func(context.Context) error,
 	visit func(*kgo.Record) error,
 ) error {
-	return read(ctx, client, span, newDecoder(span), onStuck, visit)
+	return read(ctx, newFetcher(client, span), span, newDecoder(span), onStuck, visit)
+}
+
+// ReadUncommitted is like Read, but also visits the records of open and aborted transactions, so it never waits.
+func ReadUncommitted(ctx context.Context, client *kgo.Client, span Span, visit func(*kgo.Record) error) error {
+	source := newFetcher(client, span)
+	source.uncommitted = true
+	records := newDecoder(span)
+	records.includesAborted = true
+	return read(ctx, source, span, records, nil, visit)
 }
 
 // ReadWithAborted is like Read, but also visits the records of aborted transactions.
@@ -68,7 +77,7 @@ func ReadWithAborted(
 ) error {
 	records := newDecoder(span)
 	records.includesAborted = true
-	return read(ctx, client, span, records, onStuck, func(rec *kgo.Record) error {
+	return read(ctx, newFetcher(client, span), span, records, onStuck, func(rec *kgo.Record) error {
 		return visit(rec, records.isAborted)
 	})
 }
@@ -76,7 +85,7 @@ func ReadWithAborted(
 // read visits those records of the span that the decoder selects.
 func read(
 	ctx context.Context,
-	client *kgo.Client,
+	source *fetcher,
 	span Span,
 	records *decoder,
 	onStuck func(context.Context) error,
@@ -91,7 +100,6 @@ func read(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	responses := make(chan response)
-	source := &fetcher{client: client, topic: span.Topic, partition: span.Partition, leader: unknownLeader}
 	fetching.Go(func() { source.run(ctx, span.From, span.To, responses) })
 	next := span.From
 	emptyFetches := 0

@@ -9,21 +9,36 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
-// EffectiveCommands returns the streams to which commands were sent that have appended events, by the ID of the
-// command. It looks for some IDs, also with a suffix that begins with a dot.
-func EffectiveCommands(ctx context.Context, db pg.DB, firstIDs []string) (map[string][]event.Address, error) {
+// CommandWithEvents is a command that has taken effect. The address To has no boundary.
+type CommandWithEvents struct {
+	ID, Principal string
+	To            event.Address
+}
+
+// CommandsWithEvents returns the commands that have appended events, and have one of some IDs, also with a suffix that
+// begins with a dot.
+func CommandsWithEvents(ctx context.Context, db pg.DB, firstIDs []string) ([]CommandWithEvents, error) {
 	// The slash is the character after the dot. OFFSET 0 makes PostgreSQL use the index for each ID.
 	rows, _ := db.Query(ctx, `SELECT DISTINCT e.* FROM unnest($1::text[]) AS first (id), LATERAL (
-		SELECT causation_id, tenant, coalesce(subject_aggregate, aggregate), coalesce(subject_stream, stream)
+		SELECT causation_id, coalesce(principal, '') AS principal, tenant,
+			coalesce(subject_aggregate, aggregate) AS aggregate, coalesce(subject_stream, stream) AS stream
 		FROM {views}.all_history_events_with_deleted
 		WHERE causation_id >= first.id AND causation_id < first.id || '/' OFFSET 0) AS e`, firstIDs)
 
-	streams := map[string][]event.Address{}
-	var id string
-	var to event.Address
-	_, err := pgx.ForEachRow(rows, []any{&id, &to.Tenant, &to.Aggregate, &to.Stream}, func() error {
-		streams[id] = append(streams[id], to)
-		return nil
+	commands, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (c CommandWithEvents, err error) {
+		err = row.Scan(&c.ID, &c.Principal, &c.To.Tenant, &c.To.Aggregate, &c.To.Stream)
+		return c, err
 	})
-	return streams, StoreError(ctx, "find the commands that have taken effect", err)
+	return commands, StoreError(ctx, "find the commands that have taken effect", err)
+}
+
+// EffectiveCommands returns the streams of the result of CommandsWithEvents, by the ID of the command.
+func EffectiveCommands(ctx context.Context, db pg.DB, firstIDs []string) (map[string][]event.Address, error) {
+	commands, err := CommandsWithEvents(ctx, db, firstIDs)
+	streams := map[string][]event.Address{}
+	for _, command := range commands {
+		streams[command.ID] = append(streams[command.ID], command.To)
+	}
+
+	return streams, err
 }

@@ -1,0 +1,126 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+)
+
+// ReadModel is a projection or an index that the import waits for.
+type ReadModel struct {
+	Name string
+	// Logs are the logs that it reads.
+	Logs []string
+	// IsOptional is true if the system may have switched it off. It is awaited only if it runs.
+	IsOptional bool
+}
+
+// awaitHistory waits until the history has all events so far, and therefore all effects of earlier runs.
+func (r *run) awaitHistory(ctx context.Context) error {
+	history := ReadModel{Name: readstore.HistoryModel.Name, Logs: slices.Collect(maps.Keys(r.Logs))}
+	ends, err := r.eventEnds(ctx, history.Logs)
+	if err != nil {
+		return err
+	}
+
+	if err := r.awaitReadModel(ctx, history, ends); err != nil {
+		return fmt.Errorf("find the rows that have been imported before: %w", err)
+	}
+
+	return nil
+}
+
+// awaitReadModels waits until the read models have all events so far. It adds those that cannot to the report.
+func (r *run) awaitReadModels(ctx context.Context) error {
+	ends, err := r.eventEnds(ctx, r.Reach.Logs)
+	if err != nil {
+		return err
+	}
+
+	failures := make([]error, len(r.ReadModels))
+	var waiting sync.WaitGroup
+	for i, model := range r.ReadModels {
+		waiting.Go(func() { failures[i] = r.awaitReadModel(ctx, model, ends) })
+	}
+
+	waiting.Wait()
+	for _, err := range failures {
+		if err != nil && ctx.Err() == nil {
+			r.report.Behind = append(r.report.Behind, err.Error())
+		}
+	}
+
+	return ctx.Err()
+}
+
+// eventEnds returns the current ends of the logs' events topics.
+func (r *run) eventEnds(ctx context.Context, logs []string) (ends []event.Position, err error) {
+	logOf := map[string]string{}
+	for _, log := range logs {
+		logOf[r.Topics(log).Events] = log
+	}
+
+	err = r.retry(ctx, func() error {
+		listed, err := r.listEnds(ctx, slices.Collect(maps.Keys(logOf)))
+		for p, end := range listed {
+			ends = append(ends, event.Position{Aggregate: logOf[p.topic], Partition: p.number, Offset: end})
+		}
+
+		return err
+	})
+	return ends, err
+}
+
+// awaitReadModel waits until the active version of a read model has reached the ends in its logs.
+func (r *run) awaitReadModel(ctx context.Context, model ReadModel, ends []event.Position) error {
+	var progress readstore.EventOffsets
+	read := func() (err error) {
+		progress, err = readstore.ReadEventOffsets(ctx, *r.Pool, model.Name)
+		return err
+	}
+	if err := r.retry(ctx, read); err != nil {
+		return err
+	}
+
+	group := consumerinfo.GroupID(r.Prefix, model.Name, max(progress.Version, 1))
+	worker := consumer{title: "the read model " + model.Name, name: model.Name, group: group}
+	if model.IsOptional && errors.Is(r.check(ctx, worker), errNotRunning) {
+		return nil
+	}
+
+	return r.await(ctx, worker, func() (bool, error) {
+		if err := read(); err != nil {
+			return false, err
+		}
+
+		return r.hasReached(ctx, model, progress, ends)
+	})
+}
+
+func (r *run) hasReached(
+	ctx context.Context, model ReadModel, progress readstore.EventOffsets, ends []event.Position,
+) (bool, error) {
+	for _, end := range ends {
+		next := progress.Next[consumerinfo.PartitionOf(end)]
+		if next >= end.Offset || !slices.Contains(model.Logs, end.Aggregate) {
+			continue
+		}
+
+		// A checkpoint need not pass the markers of transactions.
+		topic := r.Topics(end.Aggregate).Events
+		span := partitionlog.Span{Topic: topic, Partition: end.Partition, From: next, To: end.Offset}
+		if unread, err := partitionlog.FirstUnread(ctx, r.Client, span); unread.Exists || err != nil {
+			return false, err
+		}
+	}
+
+	return true, nil
+}

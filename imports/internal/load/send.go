@@ -1,0 +1,164 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+)
+
+// The entries that have been sent but not counted have these limits.
+const (
+	maxOpenEntries = 20_000
+	maxOpenBytes   = 32 * bounded.MiB
+)
+
+// sentEntry is an entry with the results of its commands. They may be read after open.Wait.
+type sentEntry struct {
+	*plan.Entry
+	results []result
+	open    sync.WaitGroup
+	// hasChanged is true if the row has taken effect before, with other commands.
+	hasChanged bool
+}
+
+func (e *sentEntry) weight() int64 { return min(e.Size(), maxOpenBytes) }
+
+// sending is the state of one call of sendAll.
+type sending struct {
+	*run
+	reactions *chain
+	// stop ends the import, and with it the wait for all outcomes.
+	stop context.CancelCauseFunc
+	// open counts the commands without an outcome.
+	open   sync.WaitGroup
+	memory *semaphore.Weighted
+	// sent passes the entries to the goroutine that counts them.
+	sent chan *sentEntry
+}
+
+// sendAll sends all commands, and counts their outcomes. It stops at the first command that gets none, because later
+// commands may depend on it.
+func (r *run) sendAll(ctx context.Context, reactions *chain) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	s := &sending{
+		run:       r,
+		reactions: reactions,
+		stop:      stop,
+		memory:    semaphore.NewWeighted(maxOpenBytes),
+		sent:      make(chan *sentEntry, maxOpenEntries),
+	}
+
+	var counting sync.WaitGroup
+	counting.Go(s.count)
+	if err := r.withEarlier(ctx, func(entry *plan.Entry, earlier effects) error {
+		return s.sendEntry(ctx, entry, earlier)
+	}); err != nil {
+		stop(err)
+	}
+
+	close(s.sent)
+	counting.Wait()
+	return context.Cause(ctx)
+}
+
+func (s *sending) count() {
+	for entry := range s.sent {
+		entry.open.Wait()
+		if err := s.Observer.Decided(entry.Entry, s.report.add(entry)); err != nil {
+			s.stop(err)
+		}
+
+		s.memory.Release(entry.weight())
+	}
+}
+
+func (s *sending) sendEntry(ctx context.Context, planned *plan.Entry, earlier effects) error {
+	entry := &sentEntry{Entry: planned, results: make([]result, len(planned.Commands))}
+	if err := s.memory.Acquire(ctx, entry.weight()); err != nil {
+		return err
+	}
+	defer func() { s.sent <- entry }()
+
+	repeated, fresh := s.divide(entry, earlier)
+	for _, i := range repeated {
+		if err := s.send(ctx, entry, i); err != nil {
+			return err
+		}
+	}
+
+	// The rest of a row is sent after a crash or a refusal, but not if the part that has taken effect has changed.
+	if len(repeated) > 0 && len(fresh) > 0 {
+		entry.open.Wait()
+		if slices.ContainsFunc(entry.results, result.hasChanged) {
+			entry.hasChanged = true
+			return nil
+		}
+	}
+
+	for _, i := range fresh {
+		if err := s.sendInOrder(ctx, entry, i); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// sendInOrder sends a command. If it can cause reactions, they follow all earlier commands and precede all later ones.
+func (s *sending) sendInOrder(ctx context.Context, entry *sentEntry, i int) error {
+	if !s.reactions.reads(s.Plan.Targets[entry.Commands[i].Type].Log()) {
+		return s.send(ctx, entry, i)
+	}
+
+	s.open.Wait()
+	if err := s.send(ctx, entry, i); err != nil {
+		return err
+	}
+
+	entry.open.Wait()
+	if !entry.results[i].beginsChain {
+		return nil
+	}
+
+	return s.reactions.settle(ctx)
+}
+
+// send publishes a command of an entry, without waiting for its outcome.
+func (s *sending) send(ctx context.Context, entry *sentEntry, i int) error {
+	planned := &entry.Commands[i]
+	target := s.Plan.Targets[planned.Type]
+	command := wire.Command{ID: planned.ID, Type: planned.Type, Time: planned.Time, Metadata: planned.Metadata}
+	command.SendTo(s.Plan.Address(planned), target.Keyed)
+
+	done := func(outcome wire.Outcome, err error) {
+		defer s.open.Done()
+		defer entry.open.Done()
+		if err == nil && outcome.IsReleaseMismatch() {
+			err = outcome.MismatchError()
+		}
+		if err != nil {
+			s.stop(fmt.Errorf("line %d: %w", entry.Line(), err))
+			return
+		}
+
+		entry.results[i] = resultOf(&outcome)
+		entry.results[i].beginsChain = s.reactions.beginsWith(&outcome)
+	}
+
+	s.open.Add(1)
+	entry.open.Add(1)
+	if err := s.Sender.Enqueue(ctx, command, target.Name, codec.ContentTypeProtobuf, planned.Body, done); err != nil {
+		done(wire.Outcome{}, err)
+	}
+
+	return ctx.Err()
+}

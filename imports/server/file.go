@@ -1,0 +1,195 @@
+// Package server contains the subcommand `import`, and runs the import of `dev --import`. Applications must not import
+// it.
+package server
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	_ "time/tzdata" // for --time-zone; the container image has no zone files
+
+	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/imports"
+	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
+	"github.com/cqrsflow/cqrsflow/imports/internal/table"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/progress"
+	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+// Source says which file is imported, and how it is read.
+type Source struct {
+	Name string `arg:"" help:"One of the program's imports, or a command as AGGREGATE/COMMAND, such as product/register. The columns then become the command's fields."`
+	File string `arg:"" help:"CSV or JSON Lines file, which may be gzipped, or - for standard input." type:"path"`
+
+	Tenant      string `help:"Tenant of all rows, if the aggregate types have tenants."`
+	Independent bool   `help:"Do not wait for reactors between rows. The commands of one stream keep their order."`
+
+	Stream string            `group:"Columns of a command" placeholder:"COLUMN" help:"Column with the key of the stream. Required."`
+	Key    []string          `group:"Columns of a command" placeholder:"COLUMN" help:"Columns that identify a row, also in later files. The default is the column of --stream."`
+	Time   string            `group:"Columns of a command" placeholder:"COLUMN" help:"Column with the effective time. The default is the time of the import."`
+	Column map[string]string `group:"Columns of a command" placeholder:"COLUMN=FIELD" mapsep:"none" help:"Fill a field from a column with another name. Can be repeated."`
+	Ignore []string          `group:"Columns of a command" placeholder:"COLUMN" help:"Columns that fill no field."`
+
+	Encoding  string `group:"Format of the file" placeholder:"NAME" help:"Encoding of a file without a byte order mark, such as windows-1252. The default is UTF-8."`
+	Decimal   string `group:"Format of the file" placeholder:"point|comma" enum:"point,comma," default:"" help:"Decimal separator, if the file does not show it."`
+	DateOrder string `group:"Format of the file" placeholder:"dmy|mdy" enum:"dmy,mdy," default:"" help:"Order of day and month, if the file does not show it."`
+	TimeZone  string `group:"Format of the file" placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
+}
+
+// Checked is a file without errors. It must be closed.
+type Checked struct {
+	name  string
+	file  *table.File
+	plan  *plan.Plan
+	reach plan.Reach
+}
+
+// Close frees the temporary files.
+func (c *Checked) Close() {
+	c.plan.Close()
+	_ = c.file.Close() // nothing in it is needed
+}
+
+// CheckWithFirstImport is Source.Check for the program's first import, without flags.
+func CheckWithFirstImport(
+	env *subcommand.Env, path string, settings *config.Settings, display *progress.Display,
+) (*Checked, error) {
+	if len(env.Program.Imports) == 0 {
+		return nil, subcommand.UsageErrorf("this program has no imports.Part; start dev without --import, " +
+			"and then run `cqrsflow import AGGREGATE/COMMAND FILE`")
+	}
+
+	source := Source{Name: env.Program.Imports[0].Name, File: path}
+	return source.Check(env, settings, display)
+}
+
+// Check reads the whole file, and checks its commands. It needs no server.
+func (s *Source) Check(env *subcommand.Env, settings *config.Settings, display *progress.Display) (*Checked, error) {
+	cfg := plan.Config{Tenant: s.Tenant, EventBytes: int(settings.Processor.EventBytes)}
+	columns, err := s.choose(env, &cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	cfg.Spec.Independent = cfg.Spec.Independent || s.Independent
+	options, err := s.options(cfg.Spec.Columns)
+	if err != nil {
+		return nil, err
+	}
+
+	input := env.Stdin
+	if s.File != "-" {
+		opened, err := os.Open(s.File)
+		if err != nil {
+			return nil, err
+		}
+		defer opened.Close()
+		input = opened
+	}
+
+	file, err := table.Open(input, options)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.File, err)
+	}
+
+	bar := display.Bar("check", 0)
+	defer bar.Abandon()
+	cfg.OnRows = bar.Add
+
+	var planned *plan.Plan
+	if columns != nil {
+		err = columns.Configure(&cfg, file.Columns())
+	}
+	if err == nil {
+		planned, err = plan.New(env.Ctx, file, cfg)
+	}
+	if err != nil {
+		_ = file.Close() // nothing in it is needed
+		return nil, fmt.Errorf("%s: %w", s.File, err)
+	}
+
+	bar.Done()
+	reach := planned.Reach(env.Program.ByName(), env.Program.Effects())
+	return &Checked{name: cfg.Spec.Name, file: file, plan: planned, reach: reach}, nil
+}
+
+// choose sets the Spec and the Types. For an import without code, it returns the columns that complete the Spec.
+func (s *Source) choose(env *subcommand.Env, cfg *plan.Config) (*plan.Columns, error) {
+	if s.Tenant != "" && !env.Program.Tenants {
+		return nil, subcommand.UsageErrorf("--tenant: this program has no tenants")
+	}
+
+	aggregateName, commandName, isCommand := strings.Cut(s.Name, "/")
+	if !isCommand {
+		cfg.Types = env.Program.Open()
+		return nil, s.findSpec(env.Program.Imports, &cfg.Spec)
+	}
+
+	aggregate, err := env.Aggregate(aggregateName)
+	if err != nil {
+		return nil, err
+	}
+
+	command, err := subcommand.CommandType(aggregate, commandName)
+	if err != nil {
+		return nil, err
+	}
+	if s.Stream == "" {
+		return nil, subcommand.UsageErrorf("name the column that identifies the %s with --stream", aggregate.Name)
+	}
+
+	columns := &plan.Columns{
+		Command: aggregate.Messages[command.Type],
+		Stream:  s.Stream, Key: s.Key, Time: s.Time, Ignored: s.Ignore, Renamed: s.Column,
+	}
+	cfg.Types = []*aggregates.Type{aggregate}
+	cfg.Spec = imports.Spec{Name: aggregate.Name + "/" + command.Type, Columns: columns.Required()}
+	return columns, nil
+}
+
+func (s *Source) findSpec(all []imports.Spec, found *imports.Spec) error {
+	i := slices.IndexFunc(all, func(spec imports.Spec) bool { return spec.Name == s.Name })
+	if i < 0 {
+		choices := []string{"AGGREGATE/COMMAND, whose fields are the file's columns"}
+		for _, spec := range all {
+			choices = append(choices, spec.Name)
+		}
+
+		return subcommand.UsageErrorf("there is no import %q; write %s", s.Name, strings.Join(choices, ", or "))
+	}
+
+	if s.Stream != "" || s.Time != "" || len(s.Key)+len(s.Column)+len(s.Ignore) > 0 {
+		return subcommand.UsageErrorf("the import %s chooses its columns itself; --stream, --key, --time, --column "+
+			"and --ignore are for AGGREGATE/COMMAND", s.Name)
+	}
+
+	*found = all[i]
+	return nil
+}
+
+func (s *Source) options(columns []string) (options table.Options, err error) {
+	options = table.Options{
+		Columns:   columns,
+		Decimal:   map[string]rune{"point": '.', "comma": ','}[s.Decimal],
+		DateOrder: table.DateOrder(s.DateOrder),
+	}
+	if options.Zone, err = time.LoadLocation(s.TimeZone); err != nil {
+		return options, subcommand.UsageErrorf("--time-zone: %w; write a name such as Europe/Berlin", err)
+	}
+	if s.Encoding == "" {
+		return options, nil
+	}
+
+	if options.Encoding, err = htmlindex.Get(s.Encoding); err != nil {
+		return options, subcommand.UsageErrorf("--encoding: %w: %q is unknown; write a name such as windows-1252",
+			event.ErrInvalid, s.Encoding)
+	}
+
+	return options, nil
+}

@@ -1,0 +1,149 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/imports/internal/load"
+	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/progress"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/pg"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
+)
+
+// System is the system into which a file is imported.
+type System struct {
+	Settings *config.Settings
+	Program  *program.Program
+	// Sender signs as the service program.CommandLine.
+	Sender producerserver.Sender
+	// Client is for administrative requests. Kafka contains the options for further clients.
+	Client *kgo.Client
+	Kafka  []kgo.Opt
+	Pool   pg.DB
+}
+
+type options struct {
+	noWait bool
+	// refused may be nil.
+	refused *refusedFile
+}
+
+// Run imports the file, and writes the report to out. It returns whether all rows have taken effect.
+func (c *Checked) Run(ctx context.Context, system System, display *progress.Display, out io.Writer) (bool, error) {
+	report, err := c.run(ctx, system, display, options{})
+	if ctx.Err() == nil {
+		fmt.Fprint(out, "import: ")
+		writeReport(out, &report, "")
+	}
+
+	return report.IsComplete(), err
+}
+
+func (c *Checked) run(
+	ctx context.Context, system System, display *progress.Display, opts options,
+) (load.Report, error) {
+	if outward := c.preview().Outward; len(outward) > 0 {
+		fmt.Fprintf(display, "The events may reach other systems through: %s.\n", strings.Join(outward, ", "))
+	}
+
+	shown := &observer{
+		display: display,
+		bar:     display.Bar("import", int64(c.plan.Rows)),
+		refused: opts.refused,
+		total:   int64(c.plan.Rows),
+		printed: time.Now(),
+	}
+	defer shown.bar.Abandon()
+
+	report, err := load.Run(ctx, load.Config{
+		System: consumerinfo.System{
+			Prefix: system.Settings.General.Prefix,
+			Logs:   system.Program.ByName(),
+			Client: system.Client,
+			Kafka:  system.Kafka,
+			Pool:   &system.Pool,
+			Logger: slog.New(slog.DiscardHandler),
+		},
+		Plan:       c.plan,
+		Reach:      c.reach,
+		Sender:     system.Sender,
+		IsSigned:   system.Sender.Signs(),
+		ReadModels: readModelsOf(system),
+		Observer:   shown,
+		NoWait:     opts.noWait,
+	})
+	if err != nil {
+		err = fmt.Errorf("the import has stopped: %w\nRepeat it to continue; no row takes effect twice", err)
+	}
+	if opts.refused != nil {
+		err = cmp.Or(opts.refused.finish(), err)
+	}
+
+	return report, err
+}
+
+func readModelsOf(system System) (models []load.ReadModel) {
+	for _, consumer := range system.Program.Consumers(system.Settings) {
+		if !consumer.Kind.IsReadModel() {
+			continue
+		}
+
+		model := load.ReadModel{Name: consumer.Model.Name(), IsOptional: consumer.Off}
+		for _, name := range consumer.Aggregates {
+			model.Logs = append(model.Logs, aggregates.LogOf(system.Program.Logs, name).Name)
+		}
+
+		if len(model.Logs) == 0 {
+			model.Logs = system.Program.Names()
+		}
+
+		models = append(models, model)
+	}
+
+	return models
+}
+
+// lineInterval is how often the progress is printed if there is no terminal for a bar.
+const lineInterval = 10 * time.Second
+
+// observer implements load.Observer.
+type observer struct {
+	display     *progress.Display
+	bar         *progress.Bar
+	refused     *refusedFile
+	done, total int64
+	printed     time.Time
+}
+
+func (o *observer) Decided(entry *plan.Entry, reason string) error {
+	o.done += int64(len(entry.Places))
+	o.bar.Add(len(entry.Places))
+	if o.done == o.total {
+		o.bar.Done()
+	}
+
+	if !o.display.ShowsBars() && time.Since(o.printed) >= lineInterval {
+		o.printed = time.Now()
+		fmt.Fprintf(o.display, "%s of %s rows\n", progress.Count(o.done), progress.Count(o.total))
+	}
+
+	if reason == "" || o.refused == nil {
+		return nil
+	}
+
+	return o.refused.add(entry, reason)
+}
+
+func (o *observer) Waiting(consumer string) { fmt.Fprintf(o.display, "waiting for %s\n", consumer) }
