@@ -5,16 +5,18 @@ package cli
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
@@ -88,6 +90,7 @@ func purseParts() []cqrsflow.Part {
 type importSystem struct {
 	t    *testing.T
 	prog *program.Program
+	app  *cqrsflow.App
 	dir  string
 }
 
@@ -96,7 +99,7 @@ func startImportSystem(t *testing.T, parts ...cqrsflow.Part) importSystem {
 	testmode.RequireServers(t)
 
 	cfg := cqrsflow.Config{
-		DataDir: t.TempDir(), Addr: "127.0.0.1:0", OpsAddr: "127.0.0.1:0", Partitions: 2,
+		DataDir: t.TempDir(), OpsAddr: "127.0.0.1:0", Partitions: 2,
 		Logger: slog.New(slog.DiscardHandler),
 	}
 	server, err := cqrsflow.New(cfg, parts...)
@@ -109,10 +112,10 @@ func startImportSystem(t *testing.T, parts ...cqrsflow.Part) importSystem {
 
 	prog, err := program.New(parts...)
 	require.NoError(t, err)
-	return importSystem{t: t, prog: prog, dir: cfg.DataDir}
+	return importSystem{t: t, prog: prog, app: server, dir: cfg.DataDir}
 }
 
-func (s importSystem) in(t *testing.T) importSystem { return importSystem{t, s.prog, s.dir} }
+func (s importSystem) in(t *testing.T) importSystem { return importSystem{t, s.prog, s.app, s.dir} }
 
 // run runs a subcommand, checks its exit code, and returns its output and its errors.
 func (s importSystem) run(wantCode int, args, stdin string) (stdout, stderr string) {
@@ -133,16 +136,30 @@ func (s importSystem) load(wantCode int, rows string) string {
 	return report
 }
 
-// amounts returns the amounts of a purse's events, as the history has them now.
+// credit is a Credited event.
+type credit struct {
+	Data []byte
+	Time time.Time
+}
+
+// credits returns the credits of a purse, in any tenant, as the history has them now.
+func (s importSystem) credits(purse string) []credit {
+	s.t.Helper()
+	pool, err := s.app.Pool(s.t.Context())
+	require.NoError(s.t, err)
+	rows, _ := pool.Query(s.t.Context(), `SELECT data, time FROM cqrsflow_views.all_history_events
+		WHERE stream = $1 AND type = 'school.v1.Credited' ORDER BY version`, purse)
+	credits, err := pgx.CollectRows(rows, pgx.RowToStructByPos[credit])
+	require.NoError(s.t, err)
+	return credits
+}
+
 func (s importSystem) amounts(purse string) (amounts []int) {
 	s.t.Helper()
-	out, _ := s.run(0, "stream show --json "+purse, "")
-	var events []struct{ Data struct{ Amount *int } }
-	require.NoError(s.t, json.Unmarshal([]byte(out), &events), out)
-	for _, e := range events {
-		if e.Data.Amount != nil {
-			amounts = append(amounts, *e.Data.Amount)
-		}
+	for _, recorded := range s.credits(purse) {
+		var credited schoolv1.Credited
+		require.NoError(s.t, proto.Unmarshal(recorded.Data, &credited))
+		amounts = append(amounts, int(credited.GetAmount()))
 	}
 
 	return amounts
@@ -177,10 +194,10 @@ func (s importSystem) sagasKeepTheOrder() {
 	}
 
 	assert.Equal(s.t, "23 rows, 23 commands: 23 accepted\n", s.load(0, rows))
-	assert.Equal(s.t, want, s.amounts("purse/tax-o"))
+	assert.Equal(s.t, want, s.amounts("tax-o"))
 
 	assert.Contains(s.t, s.load(0, rows), "everything had been imported before")
-	assert.Equal(s.t, want, s.amounts("purse/tax-o"))
+	assert.Equal(s.t, want, s.amounts("tax-o"))
 }
 
 func (s importSystem) independentRowsAreAwaitedAtTheEnd() {
@@ -194,7 +211,7 @@ func (s importSystem) independentRowsAreAwaitedAtTheEnd() {
 
 	s.run(0, "consumer resume credits", "")
 	s.run(0, "import ledger - --independent", rows)
-	assert.Equal(s.t, []int{6, 5}, s.amounts("purse/tax-i"))
+	assert.Equal(s.t, []int{6, 5}, s.amounts("tax-i"))
 }
 
 // pause returns when the consumer has stopped.
@@ -217,7 +234,7 @@ func (s importSystem) aPausedReactorStopsTheImport() {
 
 	s.run(0, "consumer resume credits", "")
 	assert.Contains(s.t, s.load(0, rows), "1 accepted, 1 imported before")
-	assert.Equal(s.t, []int{1, 2}, s.amounts("purse/tax-p"))
+	assert.Equal(s.t, []int{1, 2}, s.amounts("tax-p"))
 }
 
 func (s importSystem) aPausedHistoryIsReported() {
@@ -245,7 +262,7 @@ func (s importSystem) deadLettersAreReported() {
 		assert.Contains(s.t, report, "line 5: credits got school.v1.Transfer of purse/d4, but school.v1.Credit to")
 	}
 
-	assert.Equal(s.t, []int{1}, s.amounts("purse/d"))
+	assert.Equal(s.t, []int{1}, s.amounts("d"))
 	s.load(0, "d6,credit,d,2,\n") // The dead letters of another file do not count.
 }
 
@@ -259,14 +276,14 @@ func (s importSystem) aChangedRowIsNotApplied() {
 		"a line less":         "c3,credit,c,5,\n",
 	} {
 		assert.Contains(s.t, s.load(1, rows), "line 2: row_changed", name)
-		assert.Equal(s.t, []int{5, 7}, s.amounts("purse/c"), name)
-		assert.Empty(s.t, s.amounts("purse/other-c"), name)
+		assert.Equal(s.t, []int{5, 7}, s.amounts("c"), name)
+		assert.Empty(s.t, s.amounts("other-c"), name)
 	}
 
 	// After a crash in the middle of a group, its rest is still missing.
 	report := s.load(0, "c9,credit,other-c,1,\nc3,credit,c,5,\nc3,credit,c,7,\nc3,credit,c,9,\n")
 	assert.Contains(s.t, report, "2 accepted, 2 imported before")
-	assert.Equal(s.t, []int{5, 7, 9}, s.amounts("purse/c"))
+	assert.Equal(s.t, []int{5, 7, 9}, s.amounts("c"))
 }
 
 func (s importSystem) refusedRowsCanBeCorrected() {
@@ -286,7 +303,7 @@ func (s importSystem) refusedRowsCanBeCorrected() {
 
 	report, _ = s.run(0, "import ledger "+path, "")
 	assert.Contains(s.t, report, "2 accepted, 1 imported before")
-	assert.Equal(s.t, []int{1, 2, 3}, s.amounts("purse/r"))
+	assert.Equal(s.t, []int{1, 2, 3}, s.amounts("r"))
 }
 
 func (s importSystem) aWrongRowPreventsTheImport() {
@@ -317,8 +334,8 @@ func (s importSystem) columnsBecomeFields() {
 	report, _ := s.run(0, flags+" --key tag,konto --encoding windows-1252", excel)
 	assert.Contains(s.t, report, "everything had been imported before")
 
-	state, _ := s.run(0, "stream state purse/BANK_x20_CHARGES --effective-at 2010-12-02T00:00:00Z", "")
-	assert.Contains(s.t, state, "1201")
+	require.Equal(s.t, []int{1200, 5}, s.amounts("BANK_x20_CHARGES"))
+	assert.Equal(s.t, time.Date(2010, 12, 24, 0, 0, 0, 0, time.UTC), s.credits("BANK_x20_CHARGES")[1].Time.UTC())
 }
 
 func TestImportKeepsTenantsApart(t *testing.T) {
@@ -331,7 +348,7 @@ func TestImportKeepsTenantsApart(t *testing.T) {
 	for tenant, amount := range map[string]int{"acme": 1, "globex": 2} {
 		rows := fmt.Sprintf("1,open,%s,0,\n2,transfer,payer,%d,%[1]s\n", tenant, amount)
 		s.run(0, "import ledger - --tenant "+tenant, ledgerHeader+rows)
-		assert.Equal(t, []int{amount}, s.amounts(tenant+"/purse/"+tenant))
+		assert.Equal(t, []int{amount}, s.amounts(tenant))
 	}
 }
 

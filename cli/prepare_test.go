@@ -45,7 +45,7 @@ var booking = imports.Spec{
 	Commands: func(rows []*imports.Row) ([]imports.Command, error) {
 		book := &freightv1.Book{Zone: rows[0].Text("zone")}
 		if rows[0].Has("priceCents") {
-			book.PriceCents = rows[0].Int("priceCents")
+			book.PriceCents = rows[0].Int32("priceCents")
 		}
 
 		return []imports.Command{{Stream: "imported", Body: book, Metadata: event.Metadata{"file": "old.csv"}}}, nil

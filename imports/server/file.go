@@ -30,16 +30,16 @@ type Source struct {
 	Tenant      string `help:"Tenant of all rows, if the aggregate types have tenants."`
 	Independent bool   `help:"Do not wait for reactors between rows. The commands of one stream keep their order."`
 
-	Stream string            `group:"Columns of a command" placeholder:"COLUMN" help:"Column with the key of the stream. Required."`
-	Key    []string          `group:"Columns of a command" placeholder:"COLUMN" help:"Columns that identify a row, also in later files. The default is the column of --stream."`
-	Time   string            `group:"Columns of a command" placeholder:"COLUMN" help:"Column with the effective time. The default is the time of the import."`
-	Column map[string]string `group:"Columns of a command" placeholder:"COLUMN=FIELD" mapsep:"none" help:"Fill a field from a column with another name. Can be repeated."`
-	Ignore []string          `group:"Columns of a command" placeholder:"COLUMN" help:"Columns that fill no field."`
+	Stream string            `placeholder:"COLUMN" help:"For AGGREGATE/COMMAND: the column with the key of the stream."`
+	Key    []string          `placeholder:"COLUMN" help:"Columns that identify a row, also in later files. The default is the column of --stream."`
+	Time   string            `placeholder:"COLUMN" help:"Column with the effective time. The default is the time of the import."`
+	Column map[string]string `placeholder:"COLUMN=FIELD" mapsep:"none" help:"Fill a field from a column with another name. Can be repeated."`
+	Ignore []string          `placeholder:"COLUMN" help:"Columns that fill no field."`
 
-	Encoding  string `group:"Format of the file" placeholder:"NAME" help:"Encoding of a file without a byte order mark, such as windows-1252. The default is UTF-8."`
-	Decimal   string `group:"Format of the file" placeholder:"point|comma" enum:"point,comma," default:"" help:"Decimal separator, if the file does not show it."`
-	DateOrder string `group:"Format of the file" placeholder:"dmy|mdy" enum:"dmy,mdy," default:"" help:"Order of day and month, if the file does not show it."`
-	TimeZone  string `group:"Format of the file" placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
+	Encoding  string `placeholder:"NAME" help:"Encoding of a file without a byte order mark, such as windows-1252. The default is UTF-8."`
+	Decimal   string `placeholder:"point|comma" enum:"point,comma," default:"" help:"Decimal separator, if the file does not show it."`
+	DateOrder string `placeholder:"dmy|mdy" enum:"dmy,mdy," default:"" help:"Order of day and month, if the file does not show it."`
+	TimeZone  string `placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
 }
 
 // Checked is a file without errors. It must be closed.
