@@ -8,9 +8,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
+	_ "google.golang.org/protobuf/types/known/structpb"
+	_ "google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
@@ -64,7 +69,15 @@ func sell(t *testing.T) protoreflect.MessageType {
 	})}
 	files, err := compiler.Compile(t.Context(), "test.proto")
 	require.NoError(t, err)
-	return dynamicpb.NewMessageType(files[0].Messages().ByName("Sell"))
+
+	// Encoding and decoding gives the options the Go types that they have in generated code.
+	encoded, err := proto.Marshal(protodesc.ToFileDescriptorProto(files[0]))
+	require.NoError(t, err)
+	var decoded descriptorpb.FileDescriptorProto
+	require.NoError(t, proto.Unmarshal(encoded, &decoded))
+	file, err := protodesc.NewFile(&decoded, protoregistry.GlobalFiles)
+	require.NoError(t, err)
+	return dynamicpb.NewMessageType(file.Messages().ByName("Sell"))
 }
 
 // read returns the JSON or the error of each row of a file with the column id.
@@ -161,7 +174,8 @@ func TestOnlyOneFieldOfAOneofHasAValue(t *testing.T) {
 
 func TestOptionsSelectTheFields(t *testing.T) {
 	got := read(t, sell(t), "id,small,large,Price,total.currency\nx,1,2,3.50,EUR\n", Options{
-		Other: []string{"Small", "large"}, Ignored: []string{"LARGE"}, Renamed: map[string]string{"price": "total.amount"},
+		Other: []string{"Small", "large"}, Ignored: []string{"LARGE"},
+		Renamed: map[string]string{"price": "total.amount"},
 	})
 	assert.JSONEq(t, `{"small":1,"total":{"amount":"3.50","currency":"EUR"}}`, got[0])
 }

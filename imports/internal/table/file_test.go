@@ -180,7 +180,8 @@ func TestTotalsAreToldFromData(t *testing.T) {
 
 func TestAMalformedLineOfJSONIsReportedAndReadingContinues(t *testing.T) {
 	for _, line := range []string{
-		`{"id":`, `{"id"`, `{"id":1,}`, `[1]`, `{"id":1}{"id":2}`, `{"id":1,"id":2}`, `{"id":1,"ID":2}`, `{"id":"\ud800"}`,
+		`{"id":`, `{"id"`, `{"id":1,}`, `[1]`, `{"id":1}{"id":2}`,
+		`{"id":1,"id":2}`, `{"id":1,"ID":2}`, `{"id":"\ud800"}`,
 	} {
 		got := outline(open(t, "{\"id\":\"a\"}\n"+line+"\n{\"id\":\"z\"}", Options{}))
 		require.Len(t, got, 3, line)
@@ -191,7 +192,9 @@ func TestAMalformedLineOfJSONIsReportedAndReadingContinues(t *testing.T) {
 
 func TestARowHasAtMost4MiB(t *testing.T) {
 	for name, format := range map[string][2]string{
-		"CSV": {"id,n\na,1\n", "b,%s"}, "whitespace": {"id n\na 1\n", "b %s"}, "JSON": {"\n{\"id\":1}\n", `{"id":"%s"}`},
+		"CSV":        {"id,n\na,1\n", "b,%s"},
+		"whitespace": {"id n\na 1\n", "b %s"},
+		"JSON":       {"\n{\"id\":1}\n", `{"id":"%s"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			text := func(size int) string {
@@ -199,7 +202,8 @@ func TestARowHasAtMost4MiB(t *testing.T) {
 			}
 
 			assert.Len(t, rowsOf(t, open(t, text(maxRowBytes), Options{})), 2)
-			assert.Equal(t, []string{"line 3: " + errTooLong.Error()}, outline(open(t, text(maxRowBytes+1), Options{}))[1:])
+			assert.Equal(t, []string{"line 3: " + errTooLong.Error()},
+				outline(open(t, text(maxRowBytes+1), Options{}))[1:])
 		})
 	}
 }
@@ -280,7 +284,8 @@ func BenchmarkAMillionRows(b *testing.B) {
 		"CSV": {"id,StockCode,Description,Quantity,InvoiceDate,UnitPrice,CustomerID,Country\n",
 			"%d,85123A,WHITE HANGING HEART,6,2010-12-01 08:26:00,2.55,17850,United Kingdom\n"},
 		"JSON": {"", `{"id":%d,"StockCode":"85123A","Description":"WHITE HANGING HEART","Quantity":6,` +
-			`"InvoiceDate":"2010-12-01T08:26:00Z","UnitPrice":2.55,"CustomerID":17850,"Country":"United Kingdom"}` + "\n"},
+			`"InvoiceDate":"2010-12-01T08:26:00Z","UnitPrice":2.55,"CustomerID":17850,` +
+			`"Country":"United Kingdom"}` + "\n"},
 	} {
 		b.Run(name, func(b *testing.B) {
 			text := []byte(format[0])
@@ -294,8 +299,11 @@ func BenchmarkAMillionRows(b *testing.B) {
 				require.NoError(b, err)
 				for row, err := range f.Rows() {
 					if err == nil {
-						_, _, _ = row.Text("id"), row.Text("StockCode"), row.Int("Quantity")
-						_, _ = row.Time("InvoiceDate"), row.Fixed("UnitPrice", 2)
+						row.Text("id")
+						row.Text("StockCode")
+						row.Int("Quantity")
+						row.Time("InvoiceDate")
+						row.Fixed("UnitPrice", 2)
 						err = row.Err()
 					}
 					if err != nil {

@@ -113,6 +113,8 @@ func (f *File) findHeader(head string) error {
 		return err
 	case strings.Contains(head, "\x00"):
 		return errorAt(0, "the file is not text, or needs an encoding such as --encoding=utf-16le")
+	case !strings.Contains(head, "\n"):
+		return errorAt(1, "%v", errTooLong)
 	case best.line == 0:
 		return errorAt(0, "the file has no header with the columns %s", list(best.missing))
 	default:
@@ -137,9 +139,6 @@ func (f *File) closestLine(head, separators string) (candidate, error) {
 
 			reader.seek(place, f.size)
 			names, at, err := reader.record()
-			if errors.Is(err, errTooLong) && !strings.HasSuffix(line, "\n") {
-				return best, reader.explain(err, at)
-			}
 			if err != nil && !errors.Is(err, io.EOF) && !isMistake(reader.explain(err, at)) {
 				return best, err
 			}

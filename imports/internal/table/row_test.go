@@ -62,7 +62,8 @@ func TestDecimal(t *testing.T) {
 	})
 	refuses(t, Options{}, (*Row).Decimal, map[string][]string{
 		"is not a number": {
-			"NaN", "inf", "n/a", "#DIV/0!", "about 5", "5 kg", "5%", "1,23,4", "1.2.3", "12,34.5", "1.234,567.8", "5.", ".",
+			"NaN", "inf", "n/a", "#DIV/0!", "about 5", "5 kg", "5%", "1,23,4",
+			"1.2.3", "12,34.5", "1.234,567.8", "5.", ".",
 			"-", "--5", "-5-", "(5", "1 2", "0x10", "1_000", "1e", "1e999999", "$5€", "50¢", "0,123,456", "1.234 567",
 		},
 		"rounded by a spreadsheet": {"1.23457E+11"},
@@ -89,7 +90,8 @@ func TestAnAmbiguousNumberIsResolvedByItsColumnOrTheOption(t *testing.T) {
 
 func TestOtherNumbers(t *testing.T) {
 	accepts(t, Options{}, (*Row).Int, map[string]int64{
-		"300": 300, "300.0": 300, "300,0": 300, "3.25e2": 325, "-9223372036854775808": -1 << 63, "1.000 & 1.000.000": 1000,
+		"300": 300, "300.0": 300, "300,0": 300, "3.25e2": 325,
+		"-9223372036854775808": -1 << 63, "1.000 & 1.000.000": 1000,
 	})
 	refuses(t, Options{}, (*Row).Int, map[string][]string{
 		"check the unit": {"300.00", "300,00", "€300", "1.000 & 2.0"}, "not a whole number": {"2.5", "1e-1"},
@@ -137,7 +139,8 @@ func TestTime(t *testing.T) {
 	refuses(t, Options{}, timeText, map[string][]string{
 		"is not a date or time": {
 			"Dec-10", "3 Dec", "Dec 3 08:26", "10-12-03", "3/12-2010", "2010-12", "2010-12-03 8", "2010-12-03 24:00",
-			"2010-12-03 08:60", "2010-12-03 13:00 PM", "2010-12-03 08:26 CST", "2010-12-03 08:26+", "3 jui 2010", "08:26",
+			"2010-12-03 08:60", "2010-12-03 13:00 PM", "2010-12-03 08:26 CST",
+			"2010-12-03 08:26+", "3 jui 2010", "08:26",
 		},
 		"not a date of the calendar": {"2023-02-29", "31.04.2010", "13/13/2010", "0000-01-01", "03122010"},
 		"is a number":                {"40515", "40515,35", "1291364760"},
@@ -157,7 +160,8 @@ func TestAnAmbiguousDateIsResolvedByItsColumnOrTheOption(t *testing.T) {
 		},
 	})
 	accepts(t, Options{DateOrder: MonthFirst}, timeText, map[string]string{"01/02/2024": january, "1.2.2024": january})
-	refuses(t, Options{DateOrder: MonthFirst}, timeText, map[string][]string{"contradicts --date-order": {"13/02/2024"}})
+	refuses(t, Options{DateOrder: MonthFirst}, timeText,
+		map[string][]string{"contradicts --date-order": {"13/02/2024"}})
 }
 
 func TestLocalTimes(t *testing.T) {
@@ -170,7 +174,8 @@ func TestLocalTimes(t *testing.T) {
 		"2024-10-27 03:00":       "2024-10-27T03:00:00+01:00",
 	})
 	refuses(t, berlin, timeText, map[string][]string{
-		"does not exist in Europe/Berlin": {"2024-03-31 02:30"}, "add the offset +02:00 or +01:00": {"2024-10-27 02:30"},
+		"does not exist in Europe/Berlin": {"2024-03-31 02:30"},
+		"add the offset +02:00 or +01:00": {"2024-10-27 02:30"},
 	})
 
 	// In Havana, the clocks change at midnight.

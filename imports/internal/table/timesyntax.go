@@ -47,7 +47,8 @@ func parseTime(text string) (t writtenTime, err error) {
 
 func (t *writtenTime) parseDate(s *scanner) (err error) {
 	if digits := leadingDigits(s.rest); len(digits) == len("20101203") || len(digits) == len("20101203082600") {
-		t.year, t.month, t.day = atoi(digits[:4]), atoi(digits[4:6]), atoi(digits[6:8])
+		t.year = atoi(digits[:4])
+		t.month, t.day = atoi(digits[4:6]), atoi(digits[6:8])
 		s.rest = s.rest[8:]
 		return nil
 	}
@@ -62,16 +63,15 @@ func (t *writtenTime) parseDate(s *scanner) (err error) {
 		return errNoTime
 	}
 
-	var year, month, day string
+	day, month := first, second
+	year := third
 	switch {
 	case isDigits(first) && len(first) == 4:
-		year, month, day = first, second, third
+		year, day = first, third
 	case isNumeric && separator == "-" && len(third) == 2: // 10-12-03 could also begin with the year.
 		return errNoTime
-	case isDigits(first):
-		day, month, year = first, second, third
-	default:
-		month, day, year = first, second, third
+	case !isDigits(first):
+		month, day = first, second
 	}
 
 	t.day, t.month = atoi(day), atoi(month)
@@ -130,10 +130,10 @@ func (t *writtenTime) parseClock(s *scanner) bool {
 	hasMinute, hasSecond := true, false
 	switch {
 	case len(hour) == len("082600"):
-		hour, minute, second = hour[:2], hour[2:4], hour[4:]
-		hasSecond = true
+		second, hasSecond = hour[4:], true
+		fallthrough
 	case len(hour) == len("0826"):
-		hour, minute = hour[:2], hour[2:]
+		hour, minute = hour[:2], hour[2:4]
 	case s.cut(":"):
 		minute = s.digits()
 		if hasSecond = s.cut(":"); hasSecond {
