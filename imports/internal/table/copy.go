@@ -39,14 +39,16 @@ func copyText(w io.Writer, r io.Reader, enc encoding.Encoding) (size int64, err 
 			return 0, readError(err)
 		}
 
-		chunk := buffer[:0]
-		for _, b := range buffer[:n] {
-			if b == '\r' {
-				chunk = append(chunk, '\n')
-			} else if b != '\n' || previous != '\r' {
-				chunk = append(chunk, b)
-			}
-			previous = b
+		chunk := buffer[:n]
+		if previous == '\r' { // A CRLF can span two reads.
+			chunk = bytes.TrimPrefix(chunk, []byte("\n"))
+		}
+		if n > 0 {
+			previous = buffer[n-1]
+		}
+		if bytes.IndexByte(chunk, '\r') >= 0 {
+			chunk = bytes.ReplaceAll(chunk, []byte("\r\n"), []byte("\n"))
+			chunk = bytes.ReplaceAll(chunk, []byte("\r"), []byte("\n"))
 		}
 		if isLast && previous != '\n' && previous != '\r' {
 			chunk = append(chunk, '\n')

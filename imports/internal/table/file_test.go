@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -123,6 +124,7 @@ func TestOpenSaysWhyItRefusesAFile(t *testing.T) {
 		"i\x00d\x00,\x00x\x00":             "--encoding=utf-16le",
 		"Sales\nid;count\n1;2\n":           `line 2, which lacks "n", and has "id", "count"`,
 		"id,n,Stock Code,stock_code\n":     `line 1: the columns "Stock Code" and "stock_code" have the same name`,
+		"id\tn x\n1\t2 3\n":                `lacks "n", and has "id", "n x"`,
 		"[\n {\"id\":1}\n]":                "JSON array",
 		`{"id":1,"count":2}`:               `no row has the members "n"; line 1 has "id", "count"`,
 		strings.Repeat("x\n", 50) + "id,n": "the first 50 lines have no header",
@@ -235,6 +237,13 @@ func TestPlacesStayCorrectAcrossBuffers(t *testing.T) {
 		assert.EqualValues(t, i, again.Int("id"))
 		assert.EqualValues(t, 2+3*i, again.Place().Line)
 	}
+}
+
+func TestALineEndCanSpanTwoReads(t *testing.T) {
+	var out strings.Builder
+	_, err := copyText(&out, iotest.OneByteReader(strings.NewReader("abcd\r\ne\r\r\n\nf")), nil)
+	require.NoError(t, err)
+	assert.Equal(t, "abcd\ne\n\n\nf\n", out.String())
 }
 
 func TestTheCopyHasNoName(t *testing.T) {

@@ -133,7 +133,7 @@ func (f *File) closestLine(head, separators string) (candidate, error) {
 	best, place := candidate{missing: f.opts.Columns}, Place{Line: 1, Number: 1}
 	for line := range strings.Lines(head) {
 		for _, reader := range readers {
-			if reader.separator == whitespace && strings.ContainsAny(line, ",;|") {
+			if reader.separator == whitespace && strings.ContainsAny(line, csvSeparators) {
 				continue // The spaces are inside the names of CSV columns.
 			}
 

@@ -12,6 +12,8 @@ import (
 // maxDigits limits the length of a number, and its exponent. Every float64 fits.
 const maxDigits = 400
 
+var errRounded = errors.New("has probably been rounded by a spreadsheet; format the column so that it shows all digits")
+
 // number is an exact decimal number, and what its spelling shows.
 type number struct {
 	isNegative        bool
@@ -56,7 +58,7 @@ func (r *Row) number(c cell) (number, error) {
 func (r *Row) exactNumber(c cell) (number, error) {
 	n, err := r.number(c)
 	if err == nil && n.isRounded {
-		err = errors.New("has probably been rounded by a spreadsheet; format the column so that it shows all digits")
+		err = errRounded
 	}
 
 	return n, err

@@ -81,8 +81,19 @@ func (r *Row) IsJSON(column string) bool {
 }
 
 // Text returns a cell in Unicode's normal form C, so that a key is the same whether Windows or macOS has encoded its
-// accents. A cell of CSV has no surrounding spaces.
-func (r *Row) Text(column string) string { return norm.NFC.String(r.existingCell(column).text) }
+// accents. A cell of CSV has no surrounding spaces. It is a mistake if a spreadsheet has turned a long code into a
+// number such as 4.00638E+12, because different codes would then be equal.
+func (r *Row) Text(column string) string {
+	text := r.existingCell(column).text
+	if r.kinds == nil && strings.Contains(text, "E+") {
+		if n, ok := parseNumber(text); ok && n.isRounded {
+			r.Fail(column, "%.60q %v", text, errRounded)
+			return ""
+		}
+	}
+
+	return norm.NFC.String(text)
+}
 
 // Int returns a whole number. It accepts 300.0, but not 300.00, which is probably money in the wrong unit.
 func (r *Row) Int(column string) int64 {

@@ -109,6 +109,11 @@ func TestOtherNumbers(t *testing.T) {
 	refuses(t, Options{}, (*Row).Float, map[string][]string{"out of range": {"1e309"}})
 }
 
+func TestTextRefusesACodeThatASpreadsheetHasRounded(t *testing.T) {
+	accepts(t, Options{}, (*Row).Text, map[string]string{"007": "007", "1E+3": "1E+3", "12E45": "12E45"})
+	refuses(t, Options{}, (*Row).Text, map[string][]string{"rounded by a spreadsheet": {"4,00638E+12"}})
+}
+
 func TestBool(t *testing.T) {
 	accepts(t, Options{}, (*Row).Bool, map[string]bool{"TRUE": true, "WAHR": true, "1": true, "No": false, "0": false})
 	refuses(t, Options{}, (*Row).Bool, map[string][]string{"neither true nor false": {"2", "maybe"}})
