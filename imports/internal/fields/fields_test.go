@@ -92,7 +92,8 @@ func read(t *testing.T, message protoreflect.MessageType, text string, opts Opti
 	require.NoError(t, err)
 	for row, err := range f.Rows() {
 		require.NoError(t, err)
-		if m := mapping.Read(row); row.Err() != nil {
+		m := mapping.Read(row)
+		if row.Err() != nil {
 			results = append(results, row.Err().Error())
 		} else {
 			json, err := protojson.Marshal(m)
