@@ -2,6 +2,7 @@ package table
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -49,6 +50,12 @@ func newHeader(names []string, line int64) (*header, error) {
 }
 
 func (h *header) index(column string) (int, bool) {
+	// Most callers spell the name as the file does, and comparing some names is faster than computing a Key.
+	const some = 32
+	if i := slices.Index(h.names[:min(h.width, some)], column); i >= 0 && i != h.reason && column != "" {
+		return i, true
+	}
+
 	var buffer [64]byte // keeps the key off the heap
 	i, found := h.indexes[string(appendKey(buffer[:0], column))]
 	return i, found

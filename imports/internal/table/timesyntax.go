@@ -2,7 +2,6 @@ package table
 
 import (
 	"errors"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -51,6 +50,16 @@ func (t *writtenTime) parseDate(s *scanner) (err error) {
 		t.month, t.day = atoi(digits[4:6]), atoi(digits[6:8])
 		s.rest = s.rest[8:]
 		return nil
+	}
+
+	// The rest of the function gives the same result for 2010-12-03, but takes several times as long.
+	if d := s.rest; len(d) >= 10 && d[4] == '-' && d[7] == '-' && len(leadingDigits(d[8:])) == 2 {
+		t.year = atoi(d[:4])
+		t.month, t.day = atoi(d[5:7]), atoi(d[8:10])
+		if t.year > 0 && t.month > 0 {
+			s.rest = d[10:]
+			return nil
+		}
 	}
 
 	s.skipWeekday()
@@ -200,12 +209,15 @@ func (t *writtenTime) parseOffset(s *scanner) bool {
 func isSexagesimal(digits string) bool { return len(digits) == 2 && digits < "60" }
 
 // atoi returns 0 for a text that is not a small number.
-func atoi(digits string) int {
+func atoi(digits string) (n int) {
 	if !isDigits(digits) || len(digits) > 9 {
 		return 0
 	}
 
-	n, _ := strconv.Atoi(digits) // checked above
+	for i := range len(digits) {
+		n = n*10 + int(digits[i]-'0')
+	}
+
 	return n
 }
 
