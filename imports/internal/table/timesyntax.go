@@ -2,7 +2,6 @@ package table
 
 import (
 	"errors"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -47,9 +46,20 @@ func parseTime(text string) (t writtenTime, err error) {
 
 func (t *writtenTime) parseDate(s *scanner) (err error) {
 	if digits := leadingDigits(s.rest); len(digits) == len("20101203") || len(digits) == len("20101203082600") {
-		t.year, t.month, t.day = atoi(digits[:4]), atoi(digits[4:6]), atoi(digits[6:8])
+		t.year = atoi(digits[:4])
+		t.month, t.day = atoi(digits[4:6]), atoi(digits[6:8])
 		s.rest = s.rest[8:]
 		return nil
+	}
+
+	// The rest of the function gives the same result for 2010-12-03, but takes several times as long.
+	if d := s.rest; len(d) >= 10 && d[4] == '-' && d[7] == '-' && len(leadingDigits(d[8:])) == 2 {
+		t.year = atoi(d[:4])
+		t.month, t.day = atoi(d[5:7]), atoi(d[8:10])
+		if t.year > 0 && t.month > 0 {
+			s.rest = d[10:]
+			return nil
+		}
 	}
 
 	s.skipWeekday()
@@ -62,16 +72,15 @@ func (t *writtenTime) parseDate(s *scanner) (err error) {
 		return errNoTime
 	}
 
-	var year, month, day string
+	day, month := first, second
+	year := third
 	switch {
 	case isDigits(first) && len(first) == 4:
-		year, month, day = first, second, third
+		year, day = first, third
 	case isNumeric && separator == "-" && len(third) == 2: // 10-12-03 could also begin with the year.
 		return errNoTime
-	case isDigits(first):
-		day, month, year = first, second, third
-	default:
-		month, day, year = first, second, third
+	case !isDigits(first):
+		month, day = first, second
 	}
 
 	t.day, t.month = atoi(day), atoi(month)
@@ -130,10 +139,10 @@ func (t *writtenTime) parseClock(s *scanner) bool {
 	hasMinute, hasSecond := true, false
 	switch {
 	case len(hour) == len("082600"):
-		hour, minute, second = hour[:2], hour[2:4], hour[4:]
-		hasSecond = true
+		second, hasSecond = hour[4:], true
+		fallthrough
 	case len(hour) == len("0826"):
-		hour, minute = hour[:2], hour[2:]
+		hour, minute = hour[:2], hour[2:4]
 	case s.cut(":"):
 		minute = s.digits()
 		if hasSecond = s.cut(":"); hasSecond {
@@ -200,12 +209,15 @@ func (t *writtenTime) parseOffset(s *scanner) bool {
 func isSexagesimal(digits string) bool { return len(digits) == 2 && digits < "60" }
 
 // atoi returns 0 for a text that is not a small number.
-func atoi(digits string) int {
+func atoi(digits string) (n int) {
 	if !isDigits(digits) || len(digits) > 9 {
 		return 0
 	}
 
-	n, _ := strconv.Atoi(digits) // checked above
+	for i := range len(digits) {
+		n = n*10 + int(digits[i]-'0')
+	}
+
 	return n
 }
 
