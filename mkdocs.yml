@@ -76,6 +76,7 @@ nav:
           - guides/http-api.md
           - guides/kafka-clients.md
           - guides/trusted-topics.md
+          - guides/import.md
       - Aggregates:
           - guides/transactions.md
           - guides/sagas.md

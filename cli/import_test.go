@@ -366,7 +366,7 @@ func TestADryRunNeedsNoServerAndNamesSubscribers(t *testing.T) {
 	for args, want := range map[string]string{
 		open + "--stream purse --ignore id":              `line 3: its key "a" is also that of line 2`,
 		open + "--stream purse --ignore id --key amount": "line 3, column amount: school.v1.OpenWallet: balance",
-		open + "--stream id --ignore purse":              `line 3, column id: "4,0123E+12" is a number that`,
+		open + "--stream id --ignore purse":              `line 3, column id: "4,0123E+12" has probably been rounded`,
 		open + "--stream id --time purse":                "line 2, column purse",
 		open + "--stream id":                             `column "purse": no field has this name`,
 	} {

@@ -23,8 +23,8 @@ import (
 
 // allParts returns the parts of cmd/cqrsflow, without its own subcommands.
 func allParts() []cqrsflow.Part {
-	return append(sample.Parts(), imports.Part(cdnow.Import), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(),
-		experiments.Part(), elasticsearch.Part(), replies.Part(), otlp.Part(), embedded.Part(),
+	return append(sample.Parts(), imports.Part(cdnow.Import), accounts.Part(), oidc.Part(), gateway.Part(),
+		console.Part(), experiments.Part(), elasticsearch.Part(), replies.Part(), otlp.Part(), embedded.Part(),
 		compare.Part(compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue},
 			compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}))
 }

@@ -3,6 +3,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -11,8 +12,8 @@ import (
 	_ "time/tzdata" // for --time-zone; the container image has no zone files
 
 	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/unicode"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
@@ -179,16 +180,19 @@ func (s *Source) options(columns []string) (options table.Options, err error) {
 		Decimal:   map[string]rune{"point": '.', "comma": ','}[s.Decimal],
 		DateOrder: table.DateOrder(s.DateOrder),
 	}
-	if options.Zone, err = time.LoadLocation(s.TimeZone); err != nil {
-		return options, subcommand.UsageErrorf("--time-zone: %w; write a name such as Europe/Berlin", err)
-	}
-	if s.Encoding == "" {
-		return options, nil
+	if s.TimeZone != "" { // Without a zone, a file of refused rows keeps the one that it was read with.
+		if options.Zone, err = time.LoadLocation(s.TimeZone); err != nil {
+			return options, subcommand.UsageErrorf("--time-zone: %w; write a name such as Europe/Berlin", err)
+		}
 	}
 
-	if options.Encoding, err = htmlindex.Get(s.Encoding); err != nil {
-		return options, subcommand.UsageErrorf("--encoding: %w: %q is unknown; write a name such as windows-1252",
-			event.ErrInvalid, s.Encoding)
+	// The decoder of UTF-8 would replace invalid bytes, whereas the default refuses them.
+	encoding, err := htmlindex.Get(cmp.Or(s.Encoding, "utf-8"))
+	if err != nil {
+		return options, subcommand.UsageErrorf("--encoding %q is unknown; write a name such as windows-1252", s.Encoding)
+	}
+	if encoding != unicode.UTF8 {
+		options.Encoding = encoding
 	}
 
 	return options, nil

@@ -9,11 +9,13 @@ const (
 	line = `{"sku":"sku{i}","name":"Kind of Blue volume{i%10}","quantity":2,"price":{"amount":"11.77","currency":"USD"}}`
 	// An order belongs to one of a tenth as many customers.
 	placement = `{"customer":"c-{i/10}","lines":[` + line + `]}`
-	newLine   = `{"sku":"new","name":"Giant","quantity":1,"price":{"amount":"9.00","currency":"USD"}}`
-	newOrder  = `{"customer":"new-{next}","lines":[` + newLine + `]}`
-	note      = `{"text":"note"}`
-	booking   = `{"guestId":"g-{i}","contact":{"name":"Guest name{i}"},"priceCents":100}`
-	account   = `{"id":"{uuid}","email":"u{i}@example.org","name":"User {i}","passwordHash":"` + passwordHash + `"}`
+	// placementRow is an order in a CSV file.
+	placementRow = `o-{i},c-{i/10},"[{""sku"":""a"",""quantity"":1,""price"":{""amount"":""9"",""currency"":""USD""}}]"`
+	newLine      = `{"sku":"new","name":"Giant","quantity":1,"price":{"amount":"9.00","currency":"USD"}}`
+	newOrder     = `{"customer":"new-{next}","lines":[` + newLine + `]}`
+	note         = `{"text":"note"}`
+	booking      = `{"guestId":"g-{i}","contact":{"name":"Guest name{i}"},"priceCents":100}`
+	account      = `{"id":"{uuid}","email":"u{i}@example.org","name":"User {i}","passwordHash":"` + passwordHash + `"}`
 	// passwordHash has the form of a bcrypt hash. Nobody logs in with it.
 	passwordHash = "$2a$04$aaaaaaaaaaaaaaaaaaaaauaaaaaaaaaaaaaaaaaaaaaaaaaaaaaau"
 )
@@ -84,6 +86,12 @@ var groups = []group{
 		fill("accepted", publish("o-{i}", "order.v1.PlaceOrder", placement)),
 		job("rejected", publish("o-{i}", "order.v1.PlaceOrder", placement)),
 		page("idle", idle),
+	}},
+
+	{name: "import", application: "shop", size: 5000, unit: "rows", steps: []step{
+		fill("place", importFile("order/place", "--stream id --independent", "id,customer,lines", placementRow)),
+		job("repeat", importFile("order/place", "--stream id", "id,customer,lines", placementRow)),
+		job("pay-and-react", importFile("order/pay", "--stream id --independent", "id", "o-{i}")),
 	}},
 
 	{name: "stream", size: 5000, unit: "events in one stream", steps: []step{

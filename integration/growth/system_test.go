@@ -68,6 +68,10 @@ func startSystem(t testing.TB, application string, size int) *system {
 	}
 
 	servers.Brokers, servers.Postgres = harness.StartEmbedded(t)
+	return startSystemOn(t, servers, application, size)
+}
+
+func startSystemOn(t testing.TB, servers harness.Servers, application string, size int) *system {
 	s := &system{t: t, owner: t, size: size, dir: t.TempDir(), headers: []string{"Prefer: wait=60"}}
 	s.settings = append(harness.NewIdentity(t).Settings,
 		"GROWTH_APPLICATION="+application,

@@ -10,31 +10,61 @@ import (
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
 )
 
-// Canonical returns the value of a cell in one spelling, for the key of a row. So 1.12.2010 and 2010-12-01 are the same
-// key if the column fills a timestamp. The result must never change, or imported rows would take effect again.
-func (m *Mapping) Canonical(row *table.Row, column string) string {
+// Canonical returns a function that reads a column in one spelling, for the key of a row. So 1.12.2010 and 2010-12-01
+// are the same key if the column fills a timestamp. The spelling must never change, or imported rows would take effect
+// again.
+func (m *Mapping) Canonical(column string) func(*table.Row) string {
+	text := func(row *table.Row) string { return strings.TrimSpace(row.Text(column)) }
 	target := m.renamed[table.Key(column)]
 	if target == nil {
 		target = findPath(m.message.Descriptor(), column)
 	}
 	if target == nil || m.ignored[table.Key(column)] {
-		return strings.TrimSpace(row.Text(column))
+		return text
 	}
 
-	field := target.field()
-	if message := field.Message(); message != nil && message.FullName() == "google.protobuf.Timestamp" {
-		return row.Time(column).UTC().Format(time.RFC3339Nano)
-	}
-	if field.Message() != nil || field.IsList() {
-		return strings.TrimSpace(row.Text(column))
-	}
-
-	switch value := m.parserOf(target)(row, column).Interface().(type) {
-	case protoreflect.EnumNumber:
-		return strconv.Itoa(int(value))
-	case nil, []byte:
-		return strings.TrimSpace(row.Text(column))
+	field, parse := target.field(), m.parserOf(target)
+	switch kind := field.Kind(); {
+	case field.IsList() || field.IsMap():
+		return text
+	case field.Message() != nil && field.Message().FullName() == "google.protobuf.Timestamp":
+		return func(row *table.Row) string { return CanonicalTime(row, column) }
+	case kind == protoreflect.StringKind && isDecimal(target.parentIn(m.message.New()), field):
+		return func(row *table.Row) string { return withoutTrailingZeros(parse(row, column).String()) }
+	case field.Message() != nil || kind == protoreflect.StringKind || kind == protoreflect.BytesKind:
+		return text
 	default:
-		return strings.TrimSpace(protoreflect.ValueOf(value).String())
+		return func(row *table.Row) string { return spell(parse(row, column)) }
+	}
+}
+
+// CanonicalTime is like [Mapping.Canonical], for a column with a time.
+func CanonicalTime(row *table.Row, column string) string {
+	return row.Time(column).UTC().Format(time.RFC3339Nano)
+}
+
+func withoutTrailingZeros(decimal string) string {
+	if !strings.Contains(decimal, ".") {
+		return decimal
+	}
+
+	return strings.TrimSuffix(strings.TrimRight(decimal, "0"), ".")
+}
+
+// spell formats a number, a truth value or an enum. Value.String does that, too, but its format may change.
+func spell(value protoreflect.Value) string {
+	switch typed := value.Interface().(type) {
+	case bool:
+		return strconv.FormatBool(typed)
+	case int32, int64:
+		return strconv.FormatInt(value.Int(), 10)
+	case uint32, uint64:
+		return strconv.FormatUint(value.Uint(), 10)
+	case float32, float64:
+		return strconv.FormatFloat(value.Float(), 'g', -1, 64)
+	case protoreflect.EnumNumber:
+		return strconv.Itoa(int(typed))
+	default:
+		return "" // The row has recorded an error.
 	}
 }

@@ -21,6 +21,8 @@ const (
 	maxPause = 250 * time.Millisecond
 	// checkInterval is how often a wait checks that its consumer runs.
 	checkInterval = 500 * time.Millisecond
+	// patience is how long a consumer or a server may be unavailable before the import stops.
+	patience = 30 * time.Second
 	// noticeInterval is how often the Observer learns of a long wait.
 	noticeInterval = 10 * time.Second
 )
@@ -69,10 +71,7 @@ func (r *run) check(ctx context.Context, c consumer) error {
 }
 
 // outage tolerates errors for a while, so that an import survives a restart or a failover.
-type outage struct {
-	patience time.Duration
-	since    time.Time
-}
+type outage struct{ since time.Time }
 
 // observe returns err if the import must stop because of it.
 func (o *outage) observe(err error) error {
@@ -83,7 +82,7 @@ func (o *outage) observe(err error) error {
 		o.since = time.Now()
 	}
 
-	if err != nil && (errors.Is(err, errPaused) || time.Since(o.since) >= o.patience) {
+	if err != nil && (errors.Is(err, errPaused) || time.Since(o.since) >= patience) {
 		return err
 	}
 
@@ -94,7 +93,7 @@ func (o *outage) observe(err error) error {
 func (r *run) await(ctx context.Context, c consumer, isDone func() (bool, error)) error {
 	start := time.Now()
 	checked, noticed := start, start
-	failure := outage{patience: r.Patience}
+	var failure outage
 	for {
 		done, err := isDone()
 		if done && err == nil {
@@ -121,7 +120,7 @@ func (r *run) await(ctx context.Context, c consumer, isDone func() (bool, error)
 
 // watch returns an error if a consumer cannot make progress before isFinished is closed.
 func (r *run) watch(ctx context.Context, c consumer, isFinished <-chan struct{}) error {
-	failure := outage{patience: r.Patience}
+	var failure outage
 	for {
 		select {
 		case <-isFinished:
@@ -135,8 +134,8 @@ func (r *run) watch(ctx context.Context, c consumer, isFinished <-chan struct{})
 }
 
 // retry repeats a request to a server until it succeeds, or until the server has failed for too long.
-func (r *run) retry(ctx context.Context, request func() error) error {
-	failure := outage{patience: r.Patience}
+func retry(ctx context.Context, request func() error) error {
+	var failure outage
 	for {
 		err := request()
 		if final := failure.observe(err); err == nil || final != nil {

@@ -83,7 +83,7 @@ func (c *chain) beginsWith(outcome *wire.Outcome) bool {
 // settle returns when no work is left. The first call also finds the work of earlier runs.
 func (c *chain) settle(ctx context.Context) error {
 	for {
-		if err := c.run.retry(ctx, func() error { return c.findWork(ctx) }); err != nil || len(c.work) == 0 {
+		if err := retry(ctx, func() error { return c.findWork(ctx) }); err != nil || len(c.work) == 0 {
 			return err
 		}
 

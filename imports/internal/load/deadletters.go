@@ -29,7 +29,7 @@ type DeadLetter struct {
 // has ended, so all that reactors still have to do for these rows is dead.
 func (r *run) findDeadLetters(ctx context.Context) error {
 	var byRow map[string][]DeadLetter
-	err := r.retry(ctx, func() error {
+	err := retry(ctx, func() error {
 		byRow = map[string][]DeadLetter{}
 		for _, reactor := range r.Reach.Reactors {
 			if err := r.addDeadLetters(ctx, reactor, byRow); err != nil {
@@ -93,7 +93,9 @@ func (r *run) addDeadLetters(ctx context.Context, reactor consumerinfo.Effects, 
 			}
 
 			for _, letter := range unfinished[at] {
-				letter.Reactor, letter.Event, letter.Stream = reactor.Describe().Name, e.Type, e.Address().String()
+				letter.Reactor = reactor.Describe().Name
+				letter.Event = e.Type
+				letter.Stream = e.Address().String()
 				byRow[row] = append(byRow[row], letter)
 			}
 		}

@@ -31,7 +31,7 @@ func (r *run) withEarlier(ctx context.Context, visit func(*plan.Entry, effects) 
 	var size int64
 	flush := func() error {
 		var earlier map[string]effects
-		err := r.retry(ctx, func() (err error) {
+		err := retry(ctx, func() (err error) {
 			earlier, err = r.findEffects(ctx, batch)
 			return err
 		})

@@ -1,9 +1,7 @@
 package load
 
 import (
-	"cmp"
 	"context"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,7 +19,7 @@ type Sender interface {
 	) error
 }
 
-// Config contains the arguments of Run. Only the last two fields are optional.
+// Config contains the arguments of Run. Only NoWait is optional.
 type Config struct {
 	// System needs a Pool.
 	consumerinfo.System
@@ -35,8 +33,6 @@ type Config struct {
 
 	// NoWait leaves out step 3.
 	NoWait bool
-	// Patience is how long a consumer or a server may be unavailable before the import stops. The default is 30 s.
-	Patience time.Duration
 }
 
 // Observer learns how an import proceeds. Its methods are called from several goroutines.
@@ -57,7 +53,6 @@ type run struct {
 
 // Run imports a plan. The report is valid even if there is an error. Refused commands are no error.
 func Run(ctx context.Context, cfg Config) (Report, error) {
-	cfg.Patience = cmp.Or(cfg.Patience, 30*time.Second)
 	r := &run{Config: cfg, states: consumerstate.New(cfg.Client, cfg.Kafka, cfg.Prefix), report: newReport(cfg.Plan)}
 
 	err := r.whileProcessorRuns(ctx, r.steps)

@@ -68,7 +68,7 @@ func (r *run) eventEnds(ctx context.Context, logs []string) (ends []event.Positi
 		logOf[r.Topics(log).Events] = log
 	}
 
-	err = r.retry(ctx, func() error {
+	err = retry(ctx, func() error {
 		listed, err := r.listEnds(ctx, slices.Collect(maps.Keys(logOf)))
 		for p, end := range listed {
 			ends = append(ends, event.Position{Aggregate: logOf[p.topic], Partition: p.number, Offset: end})
@@ -86,7 +86,7 @@ func (r *run) awaitReadModel(ctx context.Context, model ReadModel, ends []event.
 		progress, err = readstore.ReadEventOffsets(ctx, *r.Pool, model.Name)
 		return err
 	}
-	if err := r.retry(ctx, read); err != nil {
+	if err := retry(ctx, read); err != nil {
 		return err
 	}
 

@@ -1,10 +1,8 @@
 package plan
 
 import (
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -51,11 +49,17 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 		key = []string{c.Stream}
 	}
 
+	readers := make([]func(*table.Row) string, len(key))
+	for i, column := range key {
+		readers[i] = c.keyReader(column, mapping)
+	}
+
 	cfg.ColumnOf = mapping.ColumnOf
 	cfg.Spec.Key = func(row *imports.Row) string {
 		parts := make([]string, len(key))
-		for i, column := range key {
-			parts[i] = c.keyPart((*table.Row)(row), column, mapping)
+		for i, read := range readers {
+			checkIdentifier((*table.Row)(row), key[i])
+			parts[i] = read((*table.Row)(row))
 		}
 
 		return strings.Join(parts, "\x00")
@@ -66,21 +70,21 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 	return nil
 }
 
-// keyPart returns the value of a key's column. A number or a time has one form, however the file spells it.
-func (c Columns) keyPart(row *table.Row, column string, mapping *fields.Mapping) string {
-	text := identifier(row, column)
-	switch name := table.Key(column); {
-	case name == table.Key(c.Stream):
-		return text
-	case name == table.Key(c.Time):
-		return row.Time(column).UTC().Format(time.RFC3339Nano)
+// keyReader returns the function that reads a column of the key.
+func (c Columns) keyReader(column string, mapping *fields.Mapping) func(*table.Row) string {
+	switch table.Key(column) {
+	case table.Key(c.Stream):
+		return func(row *table.Row) string { return strings.TrimSpace(row.Text(column)) }
+	case table.Key(c.Time):
+		return func(row *table.Row) string { return fields.CanonicalTime(row, column) }
 	default:
-		return mapping.Canonical(row, column)
+		return mapping.Canonical(column)
 	}
 }
 
 func (c Columns) commandOf(row *table.Row, mapping *fields.Mapping) imports.Command {
-	command := imports.Command{Stream: event.StreamIDOf(identifier(row, c.Stream)), Body: mapping.Read(row)}
+	checkIdentifier(row, c.Stream)
+	command := imports.Command{Stream: event.StreamIDOf(strings.TrimSpace(row.Text(c.Stream))), Body: mapping.Read(row)}
 	if err := event.CheckStreamID(command.Stream); err != nil {
 		row.Fail(c.Stream, "%v", err)
 	}
@@ -91,18 +95,8 @@ func (c Columns) commandOf(row *table.Row, mapping *fields.Mapping) imports.Comm
 	return command
 }
 
-// rounded matches what a spreadsheet makes of a long number, such as a barcode.
-var rounded = regexp.MustCompile(`^\d([.,]\d+)?E\+\d\d$`)
-
-// identifier returns the text of a cell that identifies a row or a stream.
-func identifier(row *table.Row, column string) string {
-	text := strings.TrimSpace(row.Text(column))
-	switch {
-	case text == "":
+func checkIdentifier(row *table.Row, column string) {
+	if strings.TrimSpace(row.Text(column)) == "" {
 		row.Fail(column, "it is empty, but identifies the row or its stream")
-	case strings.Contains(text, "E+") && rounded.MatchString(text):
-		row.Fail(column, "%q is a number that a spreadsheet has rounded; export the column as text", text)
 	}
-
-	return text
 }

@@ -1,0 +1,58 @@
+package plan
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/imports"
+	"github.com/cqrsflow/cqrsflow/imports/internal/table"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// If these IDs changed, every imported row would take effect again. They were computed from docs/format/records.md.
+func TestIDsNeverChange(t *testing.T) {
+	ids := IDsOf("invoices")
+	row := ids.OfRow("536365")
+	assert.Equal(t, "once:f5ecd2e5-22f5-5513-83be-f971bcdff777", row)
+
+	command := ids.OfCommand(row, "order.v1.PlaceOrder", 99_999)
+	assert.Equal(t, row+".491dab.39c75d.99999", command)
+	require.NoError(t, wire.CheckCommandID(command))
+
+	found, isOwn := ids.RowOf(command)
+	assert.True(t, isOwn)
+	assert.Equal(t, row, found)
+
+	_, isOwn = IDsOf("products").RowOf(command)
+	assert.False(t, isOwn)
+}
+
+func TestAKeyDependsNeitherOnSpellingsNorOnTheOrderOfFlags(t *testing.T) {
+	keyOf := func(text string, key ...string) string {
+		columns := Columns{Command: (&orderv1.AddLine{}).ProtoReflect().Type(), Stream: "id", Time: "day", Key: key}
+		file, err := table.Open(strings.NewReader(text), table.Options{Columns: columns.Required()})
+		require.NoError(t, err)
+		defer file.Close()
+
+		var cfg Config
+		require.NoError(t, columns.Configure(&cfg, file.Columns()))
+		for row, err := range file.Rows() {
+			require.NoError(t, err)
+			found := cfg.Spec.Key((*imports.Row)(row))
+			require.NoError(t, row.Err())
+			return found
+		}
+
+		return ""
+	}
+
+	const want = "2010-12-01T00:00:00Z\x00007\x002.5\x001200\x001.0"
+	assert.Equal(t, want, keyOf("id,day,price.amount,quantity,sku\n007,2010-12-01,2.50,1200,1.0",
+		"id", "day", "price.amount", "quantity", "sku"))
+	assert.Equal(t, want, keyOf("SKU;Day;Price.Amount;Quantity;ID\n1.0;1.12.2010;2,5;1 200; 007",
+		"SKU", "Quantity", "price.amount", "day", "ID"))
+}
