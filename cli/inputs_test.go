@@ -26,25 +26,30 @@ func TestPublishLimitsItsBody(t *testing.T) {
 	assert.Contains(t, errs, "kafka.brokers", "with larger events, the body is accepted")
 }
 
-func TestFilesOfTheConfigurationAreLimited(t *testing.T) {
-	padding := strings.Repeat(" ", 1<<20+1)
-	for name, settings := range map[string]string{
-		"routes.yaml": "gateway: {routes: DIR/routes.yaml}",
-		"a.cedar":     "policy: {dir: DIR}",
-		"unused":      "prefix: shop" + padding,
+// settingsThatNameFiles has arguments for checkConfigWith: the settings that name a file, by the name of that file.
+var settingsThatNameFiles = map[string]string{
+	"routes.yaml":     "gateway: {routes: DIR/routes.yaml}",
+	"a.cedar":         "policy: {dir: DIR}",
+	"register.de.txt": "identity: {mail_templates: DIR}",
+	"token.pem":       "identity: {token_keys: DIR}",
+	"providers":       "oidc: {providers: DIR/providers}",
+	"search-ca":       "elasticsearch: {ca_file: DIR/search-ca}",
+	"kafka-ca":        "kafka: {tls: {ca_file: DIR/kafka-ca}}",
+	"kafka-cert":      "kafka: {tls: {cert_file: DIR/kafka-cert, key_file: DIR/kafka-cert}}",
+	"http-cert":       "http: {tls: {cert_file: DIR/http-cert, key_file: DIR/http-cert}}",
+	"secret":          "postgres: {url_file: DIR/secret}",
+}
 
-		"register.de.txt": "identity: {mail_templates: DIR}",
-		"token.pem":       "identity: {token_keys: DIR}",
-		"providers":       "oidc: {providers: DIR/providers}",
-		"search-ca":       "elasticsearch: {ca_file: DIR/search-ca}",
-		"kafka-ca":        "kafka: {tls: {ca_file: DIR/kafka-ca}}",
-		"kafka-cert":      "kafka: {tls: {cert_file: DIR/kafka-cert, key_file: DIR/kafka-cert}}",
-		"http-cert":       "http: {tls: {cert_file: DIR/http-cert, key_file: DIR/http-cert}}",
-		"secret":          "postgres: {url_file: DIR/secret}",
-	} {
+func TestFilesOfTheConfigurationAreLimited(t *testing.T) {
+	const want = "larger than the limit of 1 MiB"
+	padding := strings.Repeat(" ", 1<<20+1)
+	for name, settings := range settingsThatNameFiles {
 		_, output := checkConfigWith(t, settings, name, padding)
-		assert.Contains(t, output, "larger than the limit of 1 MiB", name)
+		assert.Contains(t, output, want, name)
 	}
+
+	_, output := checkConfigWith(t, "prefix: shop"+padding, "unused", "")
+	assert.Contains(t, output, want, "the file of settings")
 }
 
 func TestFilesOfSubcommandsAreLimited(t *testing.T) {

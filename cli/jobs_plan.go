@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -74,13 +75,15 @@ func (f *planFlags) save(plan jobPlan) (path string, err error) {
 
 // confirm applies the plan in the file that --plan names.
 func (f *planFlags) confirm(env *subcommand.Env, verb jobs.Verb) error {
-	content, err := bounded.ReadFile(f.Plan, maxPlanBytes)
+	content, err := textfile.ReadFile(f.Plan, maxPlanBytes)
 	if err != nil {
 		return fmt.Errorf("read the plan: %w", err)
 	}
 
 	var plan jobPlan
-	if err := strictjson.Decode(content, &plan); err != nil {
+	if err := strictjson.Decode(content, &plan); errors.Is(err, io.EOF) {
+		return subcommand.UsageErrorf("%s is not a plan: the file is empty", f.Plan)
+	} else if err != nil {
 		return subcommand.UsageErrorf("%s is not a plan: %w", f.Plan, err)
 	}
 	if plan.Verb != verb {

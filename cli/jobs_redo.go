@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -105,9 +106,9 @@ func (f *redoFilters) readStreamsFile(env *subcommand.Env) (streams []string, er
 	case "":
 		return nil, nil
 	case "-":
-		content, err = bounded.ReadAll(env.Stdin, limit)
+		content, err = textfile.ReadAll(env.Stdin, limit)
 	default:
-		content, err = bounded.ReadFile(f.StreamsFile, limit)
+		content, err = textfile.ReadFile(f.StreamsFile, limit)
 	}
 
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
@@ -294,7 +295,11 @@ func (c *policyBuiltInCmd) Run(env *subcommand.Env) error {
 			fmt.Fprintln(env.Stdout)
 		}
 
-		if _, err := fmt.Fprintf(env.Stdout, "// %s\n\n%s", source.Name, source.Text); err != nil {
+		text, err := textfile.Decode(source.Text)
+		if err != nil {
+			return fmt.Errorf("%s: %w", source.Name, err)
+		}
+		if _, err := fmt.Fprintf(env.Stdout, "// %s\n\n%s", source.Name, text); err != nil {
 			return err
 		}
 	}

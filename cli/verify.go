@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/progress"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -233,7 +234,7 @@ func (v *verifier) audit() (*audit.Report, error) {
 
 // readDigests returns the partitions in the JSON of a verification.
 func readDigests(path string) ([]audit.Partition, error) {
-	text, err := bounded.ReadFile(path, 16*bounded.MiB)
+	text, err := textfile.ReadFile(path, 16*bounded.MiB)
 	if err != nil {
 		return nil, fmt.Errorf("--previous: %w", err)
 	}

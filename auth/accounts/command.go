@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -119,12 +120,12 @@ func (c *userCreateCmd) Run(env *subcommand.Env) error {
 	}{Password: rand.Text()}
 	password := created.Password
 	if c.PasswordStdin {
-		input, err := io.ReadAll(io.LimitReader(env.Stdin, maxStdinPassword))
+		input, err := textfile.ReadAll(env.Stdin, maxStdinPassword)
 		if err != nil {
 			return fmt.Errorf("read the password: %w", err)
 		}
 
-		password = strings.TrimRight(string(input), "\r\n")
+		password = strings.TrimRight(string(input), "\n")
 		created.Password = ""
 		if password == "" {
 			return subcommand.UsageErrorf("no password on standard input")

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 )
 
 // maxReportedLines is the maximum number of invalid lines that an error lists.
@@ -77,10 +78,10 @@ func (c *userImportCmd) Run(env *subcommand.Env) error {
 func (c *userImportCmd) read(env *subcommand.Env) ([]byte, error) {
 	const limit = 64 * bounded.MiB
 	if c.File == "-" {
-		return bounded.ReadAll(env.Stdin, limit)
+		return textfile.ReadAll(env.Stdin, limit)
 	}
 
-	return bounded.ReadFile(c.File, limit)
+	return textfile.ReadFile(c.File, limit)
 }
 
 // parseImport returns the lines that are not blank, or an error that lists the invalid lines.
@@ -89,7 +90,7 @@ func parseImport(content []byte, availableRoles []string) ([]importLine, error) 
 	var faults []string
 	seen := firstLines{}
 	number := 0
-	for data := range bytes.Lines(bytes.TrimPrefix(content, []byte("\ufeff"))) {
+	for data := range bytes.Lines(content) {
 		number++
 		line := importLine{number: number, data: bytes.TrimSpace(data)}
 		if len(line.data) == 0 {

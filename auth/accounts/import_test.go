@@ -15,7 +15,7 @@ func TestImportReportsEachInvalidLine(t *testing.T) {
 		bob  = `{"id": "7a2e1d8f-3b0a-4c56-9d53-0d6f1f3c7a10", `
 	)
 	roles := []string{"admin", "customer"}
-	valid := "\ufeff" + `{"email": "ada@example.org", ` + id + rest + "\r\n\r\n"
+	valid := `{"email": "ada@example.org", ` + id + rest + "\r\n\r\n"
 	lines, err := parseImport([]byte(valid+bob+`"email": "bob@example.org", `+rest), roles)
 	require.NoError(t, err)
 	require.Len(t, lines, 2)

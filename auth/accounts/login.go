@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -61,7 +62,7 @@ func (c *loginCmd) Run(env *subcommand.Env) error {
 
 // authenticate asks for the password and, if the user has a second factor, for its code.
 func (c *loginCmd) authenticate(env *subcommand.Env, api subcommand.Client) (subcommand.Tokens, error) {
-	lines := bufio.NewScanner(env.Stdin)
+	lines := textfile.NewScanner(env.Stdin)
 	password, err := readSecret(env, lines, "password")
 	if err != nil {
 		return subcommand.Tokens{}, err
@@ -89,11 +90,14 @@ func (c *loginCmd) authenticate(env *subcommand.Env, api subcommand.Client) (sub
 func readSecret(env *subcommand.Env, lines *bufio.Scanner, name string) (string, error) {
 	file, isFile := env.Stdin.(*os.File)
 	if !isFile || !term.IsTerminal(int(file.Fd())) {
-		if !lines.Scan() {
-			return "", subcommand.UsageErrorf("standard input has no line with the %s", name)
+		if lines.Scan() {
+			return lines.Text(), nil
+		}
+		if err := lines.Err(); err != nil {
+			return "", fmt.Errorf("read the %s: %w", name, err)
 		}
 
-		return lines.Text(), nil
+		return "", subcommand.UsageErrorf("standard input has no line with the %s", name)
 	}
 
 	// In raw mode, Ctrl-C ends the read. As a signal, it would leave the terminal without its echo.

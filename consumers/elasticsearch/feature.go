@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/deployment"
@@ -36,7 +37,7 @@ func connect(settings *config.Settings) (*elastic.Client, error) {
 	cfg := elastic.Config{URLs: c.URL, APIKey: c.APIKey, Prefix: settings.General.Prefix}
 	if c.CA != "" {
 		var err error
-		if cfg.CA, err = bounded.ReadFile(c.CA, bounded.MaxConfigFile); err != nil {
+		if cfg.CA, err = textfile.ReadFile(c.CA, bounded.MaxConfigFile); err != nil {
 			return nil, fmt.Errorf("%w: elasticsearch.ca_file: %w", event.ErrConfig, err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -131,8 +132,8 @@ func (k *Kafka) tls() (*tls.Config, error) {
 
 // LoadKeyPair is like tls.LoadX509KeyPair, but limits the size of the files.
 func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	certPEM, certErr := bounded.ReadFile(certFile, bounded.MaxConfigFile)
-	keyPEM, keyErr := bounded.ReadFile(keyFile, bounded.MaxConfigFile)
+	certPEM, certErr := textfile.ReadFile(certFile, bounded.MaxConfigFile)
+	keyPEM, keyErr := textfile.ReadFile(keyFile, bounded.MaxConfigFile)
 	if err := cmp.Or(certErr, keyErr); err != nil {
 		return tls.Certificate{}, err
 	}
@@ -142,7 +143,7 @@ func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 
 // LoadCAs reads a PEM file of certificate authorities. Its errors wrap event.ErrConfig and name the setting key.
 func LoadCAs(path, key string) (*x509.CertPool, error) {
-	pem, err := bounded.ReadFile(path, bounded.MaxConfigFile)
+	pem, err := textfile.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", event.ErrConfig, key, err)
 	}

@@ -22,10 +22,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 )
 
 // identity writes a self-signed certificate for 127.0.0.1 and its key.
@@ -65,6 +67,31 @@ func identity(t *testing.T) (cert, key string) {
 		return path
 	}
 	return put("cert.pem", "CERTIFICATE", der), put("key.pem", "EC PRIVATE KEY", keyDER)
+}
+
+// PEM skips what it cannot read, so a byte order mark would silently hide the first certificate of a bundle.
+func TestEveryFormOfAPEMFileHasAllItsCertificates(t *testing.T) {
+	read := func(path string) string {
+		content, err := os.ReadFile(path)
+		require.NoError(t, err)
+		return string(content)
+	}
+	cert, key := identity(t)
+	other, _ := identity(t)
+	bundle := read(cert) + read(other)
+	want := x509.NewCertPool()
+	require.True(t, want.AppendCertsFromPEM([]byte(bundle)))
+
+	keys := texttest.Forms(read(key))
+	for form, content := range texttest.Forms(bundle) {
+		pool, err := LoadCAs(write(t, content), "test")
+		require.NoError(t, err, form)
+		require.True(t, want.Equal(pool), "%s: the pool has other certificates", form)
+
+		pair, err := LoadKeyPair(write(t, content), write(t, keys[form]))
+		require.NoError(t, err, form)
+		require.Len(t, pair.Certificate, 2, form)
+	}
 }
 
 // The options log in with SASL, over TLS with certificates on both sides.

@@ -1,10 +1,7 @@
 package config
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"reflect"
 	"regexp"
@@ -14,6 +11,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictyaml"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 )
 
 // layer is one source of settings.
@@ -209,32 +208,23 @@ func (s *Schema) readFile(path string, errs *problems) *layer {
 }
 
 func readYAML(path string) (map[string]any, error) {
-	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, err
 	}
 
-	var tree map[string]any
-	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
-		var document yaml.Node
-		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
-			return tree, nil
-		} else if err != nil {
-			return nil, err
-		}
-
-		keepSpelling(&document)
-		var values map[string]any
-		if err := document.Decode(&values); err != nil {
-			return nil, err
-		}
-
-		if len(tree) == 0 {
-			tree = values
-		} else if len(values) > 0 {
-			return nil, fmt.Errorf("line %d begins a second document; remove the ---", document.Line)
-		}
+	root, err := strictyaml.Root(text)
+	if err != nil || root == nil {
+		return nil, err
 	}
+
+	keepSpelling(root)
+	var tree map[string]any
+	if err := root.Decode(&tree); err != nil {
+		return nil, err
+	}
+
+	return tree, nil
 }
 
 // keepSpelling makes the values in a node strings. YAML would read the prefix 007 as 7, and the password 1.10 as 1.1.

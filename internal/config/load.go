@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -186,13 +187,14 @@ func (l *layer) find(setting *Setting, errs *problems) (raw, givenAs string, ok 
 	}
 
 	givenAs = l.name(setting, ofFile)
-	content, err := bounded.ReadFile(path, bounded.MaxConfigFile)
+	content, err := textfile.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		errs.add("%s: %w", givenAs, secret.RedactError(err)) // the URL may have been given instead of its file
 		return "", givenAs, false
 	}
 
-	return strings.TrimRight(string(content), "\r\n"), givenAs, true
+	// On Windows, "echo secret > file" writes the space before the ">", too.
+	return strings.TrimSpace(string(content)), givenAs, true
 }
 
 // problems collects all errors, so that users can fix them at once.

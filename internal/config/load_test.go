@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 )
 
 func write(t *testing.T, text string) string {
@@ -413,5 +414,20 @@ func TestSize(t *testing.T) {
 		if n, err := ParseSize(text); err == nil {
 			t.Errorf("%q = %d, want an error", text, n)
 		}
+	}
+}
+
+func TestEveryFormOfAFileGivesTheSameSettings(t *testing.T) {
+	const url = "postgres://shop@db/shop"
+	secrets := texttest.Forms(url + " \n")
+	for form, content := range texttest.Forms("# Für den Shop.\nprefix: shop\nkafka:\n  brokers: [a:1, b:2]\n") {
+		s, err := Load(Input{
+			File:    write(t, content),
+			Environ: []string{"CQRSFLOW_POSTGRES_URL_FILE=" + write(t, secrets[form])},
+		})
+		require.NoError(t, err, form)
+		require.Equal(t, "shop", s.General.Prefix, form)
+		require.Equal(t, []string{"a:1", "b:2"}, s.Kafka.Brokers, form)
+		require.Equal(t, url, s.Postgres.URL, form)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -45,7 +46,7 @@ func (k *Kafka) oauth() sasl.Mechanism {
 }
 
 func (k *Kafka) tokenFromFile() (string, error) {
-	b, err := bounded.ReadFile(k.SASLTokenFile, bounded.MaxConfigFile)
+	b, err := textfile.ReadFile(k.SASLTokenFile, bounded.MaxConfigFile)
 	if err != nil {
 		return "", fmt.Errorf("%w: kafka.sasl.token_file: %w", event.ErrConfig, err)
 	}
@@ -58,7 +59,7 @@ func (k *Kafka) tokenFromFile() (string, error) {
 func (k *Kafka) clientCredentials() func() (string, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	if roots, err := x509.SystemCertPool(); err == nil && k.TLSCA != "" {
-		pem, _ := bounded.ReadFile(k.TLSCA, bounded.MaxConfigFile) // Kafka.Options has already read this file.
+		pem, _ := textfile.ReadFile(k.TLSCA, bounded.MaxConfigFile) // Kafka.Options has already read this file.
 		roots.AppendCertsFromPEM(pem)
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}

@@ -1,7 +1,9 @@
 package experiments
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -13,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/plancheck"
 )
@@ -106,12 +109,13 @@ func readPlan(env *subcommand.Env, path string) ([]byte, error) {
 		in = f
 	}
 
-	text, err := bounded.ReadAll(in, bounded.MiB)
+	text, err := textfile.ReadAll(in, bounded.MiB)
 	if err != nil {
 		return nil, fmt.Errorf("read the plan: %w", err)
 	}
-	if !json.Valid(text) {
-		return nil, subcommand.UsageErrorf("%s is not valid JSON", path)
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
+		line := 1 + bytes.Count(text[:syntax.Offset], []byte("\n"))
+		return nil, subcommand.UsageErrorf("%s is not valid JSON: line %d: %w", path, line, syntax)
 	}
 
 	return text, nil

@@ -16,6 +16,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictyaml"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
@@ -140,7 +142,7 @@ func (t Table) WithBodies(maxSize int64) Table {
 
 // ReadTable reads a routes file. Its error wraps event.ErrConfig, and lists all mistakes by file and line.
 func ReadTable(path string) (Table, error) {
-	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return Table{}, fmt.Errorf("%w: routes: %w", event.ErrConfig, err)
 	}
@@ -150,14 +152,14 @@ func ReadTable(path string) (Table, error) {
 
 // ParseTable parses the text of a routes file. The name parameter identifies the file in error messages.
 func ParseTable(name string, text []byte) (Table, error) {
-	var doc yaml.Node
-	if err := yaml.Unmarshal(text, &doc); err != nil {
+	root, err := strictyaml.Root(text)
+	if err != nil {
 		return Table{}, fmt.Errorf("%w: %s: %s", event.ErrConfig, name, strings.TrimPrefix(err.Error(), "yaml: "))
 	}
 
 	f := &fileParser{name: name, limits: map[string]RouteLimit{}}
-	if len(doc.Content) > 0 {
-		f.document(doc.Content[0])
+	if root != nil {
+		f.document(root)
 	}
 
 	return f.table, errors.Join(f.errs...)
@@ -327,7 +329,7 @@ func parseIntBetween(minimum, maximum int) func(string) (int, error) {
 
 // readKeyring reads a file of keys, in the format of the setting principal.keys.
 func readKeyring(path string) (*signature.Keyring, error) {
-	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, fmt.Errorf("must be a file of keys: %w", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 )
 
 // A client with an IPv6 address has 2^64 of them, so a /64 counts as one address. An IPv4 address counts as itself,
@@ -40,6 +41,23 @@ func TestLimitsByNetwork(t *testing.T) {
 		if got := f.send("GET", "/", "", "X-Forwarded-For", c.from); (got.status == 200) != c.ok ||
 			!c.ok && got.status != 429 {
 			t.Errorf("%s: got %s, want 200 for the first request of a network and 429 afterwards", c.from, got)
+		}
+	}
+}
+
+func TestEveryFormOfABatchCountsTheSame(t *testing.T) {
+	backend := startBackend(t, func(http.ResponseWriter, *http.Request) {})
+	for form, body := range texttest.Forms(strings.Repeat("{}\n", 10)) {
+		f := newFixture(t, func(c *proxy.Config) {
+			c.Limiter = limit.New(nil)
+			c.Table = tableTo(backend)
+			c.Table.Routes[0].Batch = true
+			c.Table.Routes[0].Limits = []proxy.RouteLimit{
+				{Limit: limit.Limit{Name: "hourly", Requests: 100, Window: time.Hour}, By: proxy.ByAddress},
+			}
+		})
+		if got := f.send("POST", "/", body).header.Get("RateLimit"); !strings.Contains(got, "r=90;") {
+			t.Errorf("%s: the header RateLimit is %s, but 90 requests must remain", form, got)
 		}
 	}
 }

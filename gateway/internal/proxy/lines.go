@@ -42,7 +42,9 @@ func (g *Gateway) lineLimit(call *call, w http.ResponseWriter) func(text []byte)
 	}
 }
 
-// lineCounter counts lines that are not blank, in a text that arrives in chunks.
+// lineCounter counts lines that are not blank, in a text that arrives in chunks. A line ends with LF, CRLF or CR, as it
+// does for the backend. In UTF-16, the count ignores zero bytes, and is too high if a character has the byte of a line
+// end. It is never too low.
 type lineCounter struct {
 	// inLine is set if the current line has already been counted.
 	inLine bool
@@ -54,9 +56,9 @@ type lineCounter struct {
 func (l *lineCounter) count(text []byte) (n int) {
 	for _, b := range text {
 		switch {
-		case b == '\n':
+		case b == '\n' || b == '\r':
 			l.inLine = false
-		case !l.inLine && b != ' ' && b != '\t' && b != '\r':
+		case !l.inLine && b != ' ' && b != '\t' && b != 0:
 			if l.seenLine {
 				n++
 			}

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -53,7 +54,7 @@ func isReservedHeader(name string) bool {
 // readHeaderValue returns the content of a file without surrounding white space. Its errors quote neither the path nor
 // the content.
 func readHeaderValue(path string) (secret.Text, error) {
-	content, err := bounded.ReadFile(path, bounded.MaxConfigFile)
+	content, err := textfile.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return secret.Text{}, fmt.Errorf("the file cannot be read: %w", errors.Unwrap(err)) // without the path
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -74,7 +75,6 @@ func TestBatch(t *testing.T) {
 		{`[]`, 400, "code", "malformed_request"},
 		{`{"aggregate":7}`, 400, "code", "malformed_request"},
 		{`{"aggregate":"order","id":"o1","command":"pay"} {}`, 400, "code", "malformed_request"},
-		{"{\"aggregate\":\"\xff\"}", 400, "code", "malformed_request"},
 		{`{"aggregate":"account","id":"a1","command":"deposit","data":{"amount":5}}`, 200, "version", 1.0},
 	}
 	var body strings.Builder
@@ -181,6 +181,24 @@ func TestBatchWaitsAndFails(t *testing.T) {
 			t.Errorf("line %d: %s", i, responses[i])
 		}
 	}
+}
+
+func TestEveryFormOfABatchPublishesAllItsLines(t *testing.T) {
+	batch := `{"aggregate":"order","id":"o1","command":"place","data":` + placeBody + "}\n" +
+		`{"aggregate":"order","id":"o1","command":"annotate","data":{"text":"Grüße"}}` + "\n"
+	for form, body := range texttest.Forms(batch) {
+		r := newFixture(t).do(http.MethodPost, "/v1/commands", body, "Content-Type", ndjson).want(200)
+		assert.Equal(t, 2, strings.Count(r.body, `"status":200`), "%s: %s", form, r.body)
+		assert.Contains(t, r.body, "Grüße", form)
+	}
+}
+
+func TestABatchWithInvalidUTF8IsRefusedAsAWhole(t *testing.T) {
+	f := newFixture(t)
+	body := `{"aggregate":"order","id":"o1","command":"pay"}` + "\n\n{\"aggregate\":\"\xff\"}\n"
+	problem := f.do(http.MethodPost, "/v1/commands", body, "Content-Type", ndjson).want(400).problem()
+	assert.Contains(t, problem.Detail, "line 3 is not valid UTF-8")
+	assert.Empty(t, f.processor.mu.published)
 }
 
 func TestBadBatches(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 )
 
 // eventFileNames describes, for error messages, the names that isEventFile accepts.
@@ -141,11 +142,10 @@ func (w *folderWalk) visitFolder(dir string, ancestors []fs.FileInfo) error {
 	return nil
 }
 
-// The bytes with which a gzip file, a zstd file and some UTF-8 files begin.
+// The bytes with which a gzip file and a zstd file begin.
 var (
-	gzipMagic     = []byte{0x1f, 0x8b}
-	zstdMagic     = []byte{0x28, 0xb5, 0x2f, 0xfd}
-	byteOrderMark = []byte("\ufeff")
+	gzipMagic = []byte{0x1f, 0x8b}
+	zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 )
 
 // eachForeignLine calls f with each line of a file that is not blank, and its number. It stops when f returns false.
@@ -162,12 +162,11 @@ func eachForeignLine(path string, f func(number int, text []byte) bool) error {
 	}
 	defer text.Close()
 
-	lines := bufio.NewScanner(text)
+	lines := textfile.NewScanner(text)
 	lines.Buffer(nil, maxLine)
 	number := 1
 	for ; lines.Scan(); number++ {
-		// Concatenated files have byte order marks in later lines, too.
-		line := bytes.TrimSpace(bytes.TrimPrefix(lines.Bytes(), byteOrderMark))
+		line := bytes.TrimSpace(lines.Bytes())
 		if len(line) > 0 && !f(number, line) {
 			return nil
 		}

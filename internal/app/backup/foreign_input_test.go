@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 )
 
 const noon = "2020-01-01T12:00:00Z"
@@ -87,6 +88,19 @@ func TestImportReadsAllItsInput(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 11, r.Events)
 		require.Len(t, r.Import.Files, 9)
+	})
+
+	for form, text := range texttest.Forms(line("a") + line("b")) {
+		t.Run(form, func(t *testing.T) {
+			r, err := l.checkInput(inputFolder(t, map[string]string{"a.jsonl.gz": gzipped(t, text)}))
+			require.NoError(t, err)
+			require.EqualValues(t, 2, r.Events)
+		})
+	}
+
+	t.Run("invalid UTF-8", func(t *testing.T) {
+		_, err := l.checkInput(inputFolder(t, map[string]string{"a.jsonl": line("a") + line("K\xe4the")}))
+		require.ErrorContains(t, err, "line 2 is not valid UTF-8")
 	})
 
 	for name, text := range map[string]string{

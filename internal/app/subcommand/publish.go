@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -244,10 +245,10 @@ func (c *Publish) readBody(env *Env) (body []byte, err error) {
 	switch path, isFile := strings.CutPrefix(c.Body, "@"); {
 	case isFile:
 		source = "the file " + path
-		body, err = bounded.ReadFile(path, limit)
+		body, err = textfile.ReadFile(path, limit)
 	case c.Body == "-":
 		source = "standard input"
-		body, err = bounded.ReadAll(env.Stdin, limit)
+		body, err = textfile.ReadAll(env.Stdin, limit)
 	default:
 		body = []byte(c.Body)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 )
 
 // Certificate is a TLS certificate whose files may be replaced while it is in use. Run watches the files. A Certificate
@@ -65,12 +66,12 @@ func (c *Certificate) Run(ctx context.Context) error {
 // read loads the certificate if the files have changed. It compares their contents, because a file that is replaced
 // quickly can have the same modification time and size as the old file.
 func (c *Certificate) read() (changed bool, err error) {
-	certPEM, err := bounded.ReadFile(c.certFile, bounded.MaxConfigFile)
+	certPEM, err := textfile.ReadFile(c.certFile, bounded.MaxConfigFile)
 	if err != nil {
 		return false, err
 	}
 
-	keyPEM, err := bounded.ReadFile(c.keyFile, bounded.MaxConfigFile)
+	keyPEM, err := textfile.ReadFile(c.keyFile, bounded.MaxConfigFile)
 	if err != nil {
 		return false, err
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 )
 
 // Source is a file of policies.
@@ -138,9 +139,6 @@ func Problems(err error) []*Problem {
 // policyID matches a valid policy ID.
 var policyID = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 
-// lineEnds converts line ends to LF. Cedar's parser knows no other, so a comment would hide all policies after it.
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
 // Parse parses policies and validates them against the vocabulary. Every entity type, action and attribute must exist,
 // and the types must match. A policy must test for an optional attribute before using it, and must be able to apply to
 // at least one request. Each policy needs a unique ID: @id("a-name"). The error joins one *Problem for each mistake.
@@ -149,13 +147,18 @@ func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
 	var problems []*Problem
 	seen := map[string]*cedar.Policy{}
 	for _, src := range sources {
-		text := lineEnds.Replace(string(src.Text))
-		if problem := checkOperators(src.Name, text); problem != nil {
+		// Sources are decoded here, and not when they are read, because applications also embed their files.
+		text, err := textfile.Decode(src.Text)
+		if invalid, ok := errors.AsType[*textfile.InvalidUTF8Error](err); ok {
+			problems = append(problems, &Problem{File: src.Name, Line: invalid.Line, Reason: invalid.Error()})
+			continue
+		}
+		if problem := checkOperators(src.Name, string(text)); problem != nil {
 			problems = append(problems, problem)
 			continue
 		}
 
-		list, err := cedar.NewPolicyListFromBytes(src.Name, []byte(text))
+		list, err := cedar.NewPolicyListFromBytes(src.Name, text)
 		if err != nil {
 			problems = append(problems, syntaxProblem(src, err))
 			continue

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
@@ -165,7 +166,7 @@ func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey,
 		return fail("%w", err)
 	}
 
-	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return fail("%w", err)
 	}

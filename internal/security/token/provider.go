@@ -8,7 +8,6 @@ import (
 	"encoding/base32"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"regexp"
 	"slices"
@@ -19,6 +18,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictyaml"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
@@ -70,15 +71,13 @@ var (
 // ReadProviders reads a file of providers and returns them sorted by name. It does not connect to them. The error wraps
 // event.ErrConfig and lists every invalid provider.
 func ReadProviders(path string) ([]*Provider, error) {
-	text, err := bounded.ReadFile(path, bounded.MaxConfigFile)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
 
-	var byName map[string]*Provider
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
-	decoder.KnownFields(true)
-	if err := decoder.Decode(&byName); err != nil && !errors.Is(err, io.EOF) {
+	byName, err := decodeProviders(text)
+	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %s", event.ErrConfig, path, strings.TrimPrefix(err.Error(), "yaml: "))
 	}
 	if len(byName) == 0 {
@@ -102,6 +101,18 @@ func ReadProviders(path string) ([]*Provider, error) {
 	}
 
 	return providers, errors.Join(errs...)
+}
+
+func decodeProviders(text []byte) (byName map[string]*Provider, err error) {
+	if root, err := strictyaml.Root(text); err != nil || root == nil {
+		return nil, err
+	}
+
+	// A node cannot refuse unknown fields, so the text is parsed again.
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder.KnownFields(true)
+	err = decoder.Decode(&byName)
+	return byName, err
 }
 
 // prepare validates p and sets its defaults.

@@ -11,11 +11,11 @@ import (
 	"net/http"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -42,7 +42,7 @@ type result struct {
 }
 
 // SendBatch is POST /v1/commands. The lines are published in order, without waiting for each other, and the response
-// lists their results in the same order. A line that cannot be read gets a problem. The other lines are still
+// lists their results in the same order. A line that is no valid command gets a problem, and the others are still
 // published. When the states have reached Config.MaxBatchBody, only the last line of each stream has one.
 func (h *Handler) SendBatch(call *api.Call) error {
 	for _, refused := range singleCommandHeaders {
@@ -204,10 +204,16 @@ func (h *Handler) problemLine(call *api.Call, sub submission, err error) []byte 
 	return line
 }
 
-// splitLines returns the lines of a batch that are not blank. More than MaxBatch lines are an error.
+// splitLines returns the lines of a batch that are not blank. Invalid text and more than MaxBatch lines are errors.
+// The gateway's rate limits must count at least these lines.
 func splitLines(body []byte) ([][]byte, error) {
+	text, err := textfile.Decode(body)
+	if err != nil {
+		return nil, api.NewProblem(api.CodeMalformed, "None of the batch was published, because "+err.Error()+".")
+	}
+
 	var lines [][]byte
-	for line := range bytes.SplitSeq(body, []byte("\n")) {
+	for line := range bytes.SplitSeq(text, []byte("\n")) {
 		line = bytes.TrimSpace(line)
 		if len(line) == 0 {
 			continue
@@ -239,9 +245,6 @@ func (h *Handler) readLine(
 
 	if int64(len(line)) > h.cfg.MaxBody {
 		return submission{}, api.TooLarge(h.cfg.MaxBody)
-	}
-	if !utf8.Valid(line) {
-		return submission{}, api.NewProblem(api.CodeMalformed, "The line is not valid UTF-8.")
 	}
 
 	release, err := h.reserveDecoding(call, line)

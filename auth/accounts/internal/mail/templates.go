@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -157,15 +158,12 @@ func (t *Templates) readFile(folder fs.FS, name string, kind Kind) (*template.Te
 	}
 	defer func() { _ = file.Close() }() // the file is only read
 
-	content, err := bounded.ReadAll(file, bounded.MaxConfigFile)
+	text, err := textfile.ReadAll(file, bounded.MaxConfigFile)
 	if err != nil {
 		return nil, err
 	}
 
-	// Editors on Windows add a byte order mark and carriage returns.
-	text := strings.TrimPrefix(string(content), "\ufeff")
-	text = strings.ReplaceAll(text, "\r\n", "\n")
-	parsed, err := template.New(name).Option("missingkey=error").Parse(text)
+	parsed, err := template.New(name).Option("missingkey=error").Parse(string(text))
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 )
 
 var (
@@ -155,6 +156,18 @@ func TestATemplateFromWindowsReplacesTheBuiltInText(t *testing.T) {
 	assert.Equal(t, []string{"en"}, msg.GetGenHeader("Content-Language"))
 }
 
+func TestEveryFormOfATemplateGivesTheSameMail(t *testing.T) {
+	for form, content := range texttest.Forms("Grüße\n\nHallo\n{{.Link}}\n") {
+		files := fstest.MapFS{"register.en.txt": {Data: []byte(content)}}
+		templates, err := NewTemplates(TemplatesConfig{Product: "Shop", Files: files})
+		require.NoError(t, err, form)
+		m, err := templates.WithLink(Register, ada, link)
+		require.NoError(t, err, form)
+		assert.Equal(t, "Grüße", m.Subject, form)
+		assert.Equal(t, "Hallo\n"+link.Reveal(), strings.TrimRight(m.Text.Reveal(), "\n"), form)
+	}
+}
+
 func TestFaultyTemplatesAreRejectedAtTheStart(t *testing.T) {
 	const valid = "Subject\n\n{{.Link}}"
 	for _, tc := range []struct{ name, content, want string }{
@@ -169,8 +182,9 @@ func TestFaultyTemplatesAreRejectedAtTheStart(t *testing.T) {
 		{"register.de.txt", "Subject\n\nText", "must contain {{.Link}}"},
 		{"register.de.txt", "{{.Link}}\n\n{{.Link}}", "the subject must not contain"},
 		{"register.de.txt", "Subject\nBcc: eve@example.org\n\n{{.Link}}", "the subject on one line"},
-		{"register.de.txt", "Subject\rBcc: eve@example.org\n\n{{.Link}}", "control characters"},
-		{"register.de.txt", valid + "Gr\xfc\xdfe", "UTF-8"},
+		{"register.de.txt", "Subject\rBcc: eve@example.org\n\n{{.Link}}", "the subject on one line"},
+		{"register.de.txt", "Subject{{\"\\r\"}}Bcc: eve@example.org\n\n{{.Link}}", "control characters"},
+		{"register.de.txt", valid + "Gr\xfc\xdfe", "line 3 is not valid UTF-8"},
 		{"register.de.txt", "", "register.de.txt"},
 	} {
 		files := fstest.MapFS{tc.name: {Data: []byte(tc.content)}}

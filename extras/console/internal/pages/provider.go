@@ -17,6 +17,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
@@ -60,7 +61,7 @@ func (c *call) oauthConfig(ctx context.Context, provider *token.Provider) (*oaut
 		Endpoint:    oauth2.Endpoint{AuthURL: metadata.AuthorizationURL, TokenURL: metadata.TokenURL},
 	}
 	if provider.Console.SecretFile != "" {
-		text, err := bounded.ReadFile(provider.Console.SecretFile, bounded.MaxConfigFile)
+		text, err := textfile.ReadFile(provider.Console.SecretFile, bounded.MaxConfigFile)
 		if err != nil {
 			return nil, err
 		}
