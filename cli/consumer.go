@@ -327,7 +327,7 @@ func (c *consumerForgetCmd) Run(env *subcommand.Env) error {
 
 type consumerSeekCmd struct {
 	consumerFlags
-	To  string `required:"" placeholder:"TIME|start|end" help:"Where to continue, such as 2026-01-31T09:00:00Z. The value end skips all unread records."`
+	To  string `required:"" placeholder:"TIME|start|end" help:"Where to continue, such as 2026-01-31T09:00:00Z or 2026-01-31. The value end skips all unread records."`
 	All bool   `help:"Move all partitions, even if only some of them wait for an operator."`
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -26,8 +27,8 @@ type redoFilters struct {
 	StreamsFile string    `group:"Filters" placeholder:"FILE" help:"One stream on each line; - is standard input."`
 	Tenant      string    `group:"Filters" help:"Tenant of the streams."`
 	Type        []string  `group:"Filters" help:"Types of events, such as order.v1.OrderPaid."`
-	From        time.Time `group:"Filters" help:"Only events that were recorded at or after this time."`
-	Before      time.Time `group:"Filters" help:"Only events that were recorded before this time."`
+	From        time.Time `group:"Filters" help:"Only events that were recorded at or after this time or day."`
+	Before      time.Time `group:"Filters" help:"Only events that were recorded before this time or day."`
 	Rejected    bool      `group:"Filters" help:"Also select the events whose commands were rejected."`
 }
 
@@ -92,8 +93,8 @@ func (f *redoFilters) selection(env *subcommand.Env) (jobs.RedoSelection, error)
 		Streams:  streams,
 		Tenant:   f.Tenant,
 		Types:    f.Type,
-		From:     f.From,
-		Before:   f.Before,
+		From:     timetext.Time(f.From),
+		Before:   timetext.Time(f.Before),
 		Rejected: f.Rejected,
 	}, nil
 }

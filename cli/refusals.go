@@ -25,8 +25,8 @@ type refusalsCmd struct {
 	Code     string              `help:"Only this code, such as permission_denied."`
 	Tenant   string              `help:"Only this tenant, and the streams that have none."`
 	Since    time.Duration       `xor:"from" help:"Only the commands of this last period, such as 2h."`
-	From     time.Time           `xor:"from" help:"Only commands from this time on (RFC 3339)."`
-	To       time.Time           `help:"Only commands before this time (RFC 3339)."`
+	From     time.Time           `xor:"from" help:"Only commands from this time (RFC 3339) or day on."`
+	To       time.Time           `help:"Only commands before this time (RFC 3339) or day."`
 	Limit    uint                `default:"20" help:"Maximum number of commands, the latest first; 0 for all."`
 	Settings subcommand.Settings `embed:""`
 }

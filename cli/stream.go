@@ -150,8 +150,8 @@ func showEvents(w io.Writer, events []api.Event) {
 type streamStateCmd struct {
 	streamFlags
 	Version     *int64    `xor:"at" help:"Print the state at this version."`
-	RecordedAt  time.Time `xor:"at" name:"recorded-at" help:"Print the state as it was recorded at this time (RFC 3339)."`
-	EffectiveAt time.Time `xor:"at" name:"effective-at" help:"Print the state that was effective at this time (RFC 3339), including events that were recorded later. The output names earlier versions that this leaves out."`
+	RecordedAt  time.Time `xor:"at" name:"recorded-at" type:"until" help:"Print the state as it was recorded at this time (RFC 3339), or at the end of this day."`
+	EffectiveAt time.Time `xor:"at" name:"effective-at" type:"until" help:"Print the state that was effective at this time (RFC 3339), or at the end of this day, including events that were recorded later. The output names earlier versions that this leaves out."`
 }
 
 func (c *streamStateCmd) Run(env *subcommand.Env) error {

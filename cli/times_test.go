@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/alecthomas/kong"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 )
@@ -36,5 +38,19 @@ func TestTimes(t *testing.T) {
 		if got := flags.At.UTC().Format(time.RFC3339); err != nil || got != want {
 			t.Errorf("%s is %s, %v; want %s", text, got, err, want)
 		}
+	}
+}
+
+func TestTheStateAtADateIncludesTheWholeDay(t *testing.T) {
+	for _, flag := range []string{"--effective-at", "--recorded-at"} {
+		command := newStreamCmd().State
+		parser, err := kong.New(&command, subcommand.Times())
+		require.NoError(t, err)
+
+		_, err = parser.Parse([]string{"order/o-1", flag, "2010-12-03"})
+		require.NoError(t, err)
+
+		at := cmp.Or(command.EffectiveAt, command.RecordedAt)
+		require.Equal(t, "2010-12-03T23:59:59.999999Z", at.Format(time.RFC3339Nano), flag)
 	}
 }

@@ -2,11 +2,15 @@ package query
 
 import (
 	"context"
+	"fmt"
 	"net/url"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 )
 
 // Spec defines a custom query, which reads a read model and returns a T. The HTTP API serves the query as a GET
@@ -76,4 +80,19 @@ type Request struct {
 	Path map[string]string
 	// Params contains the query parameters, by name.
 	Params url.Values
+}
+
+// Period returns the first and the last instant of a parameter that contains a time in RFC 3339, or a date, which
+// stands for that whole day in UTC. For a time, they are equal. Both are zero if the parameter is absent. The error
+// wraps event.ErrMalformed, so Handle can return it.
+func (r *Request) Period(param string) (first, last time.Time, err error) {
+	if !r.Params.Has(param) {
+		return first, last, nil
+	}
+
+	if first, last, err = timetext.Span(r.Params.Get(param)); err != nil {
+		return first, last, fmt.Errorf("%w: %s: %w", event.ErrMalformed, param, err)
+	}
+
+	return first, last, nil
 }

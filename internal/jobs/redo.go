@@ -1,7 +1,7 @@
 package jobs
 
 import (
-	"time"
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 )
 
 // MaxRedo is the largest number of events in a RedoPlan.
@@ -9,13 +9,13 @@ const MaxRedo = 100_000
 
 // RedoSelection selects past events of a subscriber or a reactor. It needs Streams, Tenant or From.
 type RedoSelection struct {
-	Consumer string    `json:"consumer"`
-	Streams  []string  `json:"streams,omitempty" doc:"Each is [TENANT/]AGGREGATE/ID."`
-	Tenant   string    `json:"tenant,omitempty"`
-	Types    []string  `json:"types,omitempty" doc:"Types of events, such as order.v1.Placed."`
-	From     time.Time `json:"from,omitzero" doc:"The earliest recorded time."`
-	Before   time.Time `json:"before,omitzero" doc:"The end of the recorded times."`
-	Rejected bool      `json:"rejected,omitempty" doc:"Also selects the events whose commands were rejected."`
+	Consumer string        `json:"consumer"`
+	Streams  []string      `json:"streams,omitempty" doc:"Each is [TENANT/]AGGREGATE/ID."`
+	Tenant   string        `json:"tenant,omitempty"`
+	Types    []string      `json:"types,omitempty" doc:"Types of events, such as order.v1.Placed."`
+	From     timetext.Time `json:"from,omitzero" format:"date-time" doc:"The earliest recorded time or day."`
+	Before   timetext.Time `json:"before,omitzero" format:"date-time" doc:"Only events before this time or day."`
+	Rejected bool          `json:"rejected,omitempty" doc:"Also selects the events whose commands were rejected."`
 	// IsVisible is Filter.IsVisible.
 	IsVisible func(Subject) bool `json:"-"`
 }

@@ -63,14 +63,6 @@ func CheckText(text string) error {
 	return nil
 }
 
-// ParseTime parses an RFC 3339 time, and truncates it to the precision of the read models. It rejects the zero time,
-// which means "not set".
-func ParseTime(text string) (t time.Time, ok bool) {
-	t, err := time.Parse(time.RFC3339Nano, text)
-	t = t.UTC().Truncate(time.Microsecond)
-	return t, err == nil && !t.IsZero() && t.Year() >= 1 && t.Year() <= 9999
-}
-
 // MayBeEmpty reports whether a parameter may have an empty value. Most may not, because a filter that is empty by
 // mistake would select everything. A search form may send an empty "q", and the first page has an empty "cursor".
 func MayBeEmpty(param string) bool { return param == "q" || param == "cursor" }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -66,7 +67,7 @@ func (p *redoPlanner) parseSelection() error {
 	if len(s.Streams) == 0 && s.Tenant == "" && s.From.IsZero() {
 		return fmt.Errorf("%w: a redo needs streams, a tenant or --from", event.ErrInvalid)
 	}
-	if !s.Before.IsZero() && !s.From.Before(s.Before) {
+	if !s.Before.IsZero() && !time.Time(s.From).Before(time.Time(s.Before)) {
 		return fmt.Errorf("%w: --from must be earlier than --before", event.ErrInvalid)
 	}
 
@@ -142,13 +143,13 @@ func (p *redoPlanner) scanLog(ctx context.Context, log *aggregates.Type) error {
 
 // scan reads the selected period of a partition.
 func (p *redoPlanner) scan(ctx context.Context, log string, span partitionlog.Span) (err error) {
-	if from := p.selection.From; !from.IsZero() {
+	if from := time.Time(p.selection.From); !from.IsZero() {
 		if span.From, err = seek.OffsetAt(ctx, p.admin.Client, span, from); err != nil {
 			return err
 		}
 	}
 
-	if before := p.selection.Before; !before.IsZero() {
+	if before := time.Time(p.selection.Before); !before.IsZero() {
 		if span.To, err = seek.OffsetAt(ctx, p.admin.Client, span, before); err != nil {
 			return err
 		}

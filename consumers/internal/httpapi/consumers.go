@@ -28,8 +28,8 @@ var (
 		api.TextParam("yes", "true deletes the state. Otherwise the request fails, and says what it would delete."),
 	}
 	seekParams = []api.QueryParam{
-		api.TextParam("to", "start, end, or a time in RFC 3339. An inbound topic also accepts committed, and "+
-			"offsets such as 0=17,2=40. Required."),
+		api.TextParam("to", "start, end, a date, or a time in RFC 3339. An inbound topic also accepts committed, "+
+			"and offsets such as 0=17,2=40. Required."),
 		api.TextParam("all", "true moves all partitions, even if only some of them wait for an operator."),
 		api.TextParam("yes", "true executes the seek, which requires a pause. Otherwise nothing is changed."),
 		api.TextParam("repeatRejected", "The value of rejected.confirmation in the plan, if the plan has one."),

@@ -18,8 +18,8 @@ var (
 		api.TextParam("tenant", "The tenant of the stream."),
 		api.TextParam("stream", "The stream, as [TENANT/]AGGREGATE/ID."),
 		api.TextParam("error", "A part of the error, or the whole error of a group."),
-		api.FormattedParam("from", "Only jobs that entered their state at or after this time.", "date-time"),
-		api.FormattedParam("before", "Only jobs that entered their state before this time.", "date-time"),
+		api.TimeParam("from", "Only jobs that entered their state at or after this time or day."),
+		api.TimeParam("before", "Only jobs that entered their state before this time or day."),
 		limitParam,
 		api.CursorParam,
 	}
@@ -28,8 +28,8 @@ var (
 		api.TextParam("consumer", "The name of a subscriber."),
 		api.TextParam("tenant", "The tenant of the stream."),
 		api.TextParam("stream", "The stream, as [TENANT/]AGGREGATE/ID."),
-		api.FormattedParam("from", "Only jobs that finished at or after this time.", "date-time"),
-		api.FormattedParam("before", "Only jobs that finished before this time.", "date-time"),
+		api.TimeParam("from", "Only jobs that finished at or after this time or day."),
+		api.TimeParam("before", "Only jobs that finished before this time or day."),
 		limitParam,
 		api.CursorParam,
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 )
 
 // Request asks to move a consumer. If some of its partitions wait for an operator, only these are moved, unless All is
@@ -38,7 +39,7 @@ const (
 	Committed = "committed"
 )
 
-// ParseTarget parses a name, a time in RFC 3339, or offsets such as "0=17,2=40". Errors wrap event.ErrInvalid.
+// ParseTarget parses a name, a time, a date, or offsets such as "0=17,2=40". Errors wrap event.ErrInvalid.
 func ParseTarget(text string, now time.Time) (Target, error) {
 	switch {
 	case text == Start, text == End, text == Committed:
@@ -48,10 +49,10 @@ func ParseTarget(text string, now time.Time) (Target, error) {
 		return Target{Offsets: offsets}, err
 	}
 
-	at, err := time.Parse(time.RFC3339, text)
+	at, err := timetext.Start(text)
 	if err != nil || at.UnixMilli() < 0 {
-		return Target{}, fmt.Errorf("%w: --to is %q; it must be start, end, or a time with its zone, such as "+
-			"2026-01-31T09:00:00Z; an inbound topic also accepts committed, and offsets such as 0=17,1=40",
+		return Target{}, fmt.Errorf("%w: --to is %q; it must be start, end, a date, or a time with its zone, such "+
+			"as 2026-01-31T09:00:00Z; an inbound topic also accepts committed, and offsets such as 0=17,1=40",
 			event.ErrInvalid, text)
 	}
 

@@ -183,7 +183,7 @@ func TestJobsAreVisibleWithTheirStreams(t *testing.T) {
 				assert.Equal(t, len(want), decode[jobs.ChangeResult](t, body).Applied, verb)
 			}
 
-			plan := f.do("POST", "/v1/pipeline/jobs/plan-redo", "{}", headers...).want(200).body
+			plan := f.do("POST", "/v1/pipeline/jobs/plan-redo", `{"from": "2026-01-31"}`, headers...).want(200).body
 			assert.Contains(t, plan, fmt.Sprint(len(want), " events"))
 		})
 	}

@@ -252,6 +252,8 @@ func TestState(t *testing.T) {
 	for path, want := range map[string]readstore.At{
 		"":                                 {},
 		"?version=4":                       {Version: 4},
+		"?recordedAt=2026-01-31":           {RecordedAt: time.Date(2026, 1, 31, 23, 59, 59, 999_999_000, time.UTC)},
+		"?effectiveAt=2010-12-03":          {EffectiveAt: time.Date(2010, 12, 3, 23, 59, 59, 999_999_000, time.UTC)},
 		"?recordedAt=2026-01-31T12:00:00Z": {RecordedAt: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)},
 		"?effectiveAt=1997-03-01T00:00:00%2B02:00":    {EffectiveAt: time.Date(1997, 2, 28, 22, 0, 0, 0, time.UTC)},
 		"?effectiveAt=1997-03-01T00:00:00.000009009Z": {EffectiveAt: time.Date(1997, 3, 1, 0, 0, 0, 9000, time.UTC)},

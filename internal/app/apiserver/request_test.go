@@ -614,8 +614,8 @@ func TestBadRequests(t *testing.T) {
 			field:  "version",
 		},
 		{
-			name:   "date where a time is needed",
-			path:   "/v1/orders/o1/state?effectiveAt=2026-01-01",
+			name:   "time without a zone",
+			path:   "/v1/orders/o1/state?effectiveAt=2026-01-01T12:00:00",
 			status: 400,
 			code:   "malformed_request",
 			field:  "effectiveAt",

@@ -184,6 +184,12 @@ func TestImportAcceptsTimesOfPostgreSQL(t *testing.T) {
 	}
 }
 
+func TestImportAcceptsADate(t *testing.T) {
+	got, err := parseTime(new("2020-01-01"))
+	require.NoError(t, err)
+	require.Equal(t, time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), got)
+}
+
 // projectionOrder returns the streams of all events, in the order in which a projection merges the partitions.
 func (l *fixture) projectionOrder() (streams []string) {
 	events := l.events()

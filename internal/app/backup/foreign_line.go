@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -25,7 +26,7 @@ import (
 type foreignLine struct {
 	line
 	// TimeText and RecordedTimeText take the place of the embedded time fields during decoding. The embedded fields
-	// accept only RFC 3339, but an export may use any of timeLayouts.
+	// accept only RFC 3339, but an export may use any form of parseTime.
 	TimeText         *string `json:"time"`
 	RecordedTimeText *string `json:"recordedtime"`
 	// SourcePosition is the event's place in the order of the whole store; nil if the export has none.
@@ -102,36 +103,37 @@ func checkMemberNames(text []byte) error {
 	return nil
 }
 
-// timeLayouts are RFC 3339 and the two other forms that PostgreSQL prints: with a zone offset in hours only, and with a
-// zone offset that includes seconds.
-var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05Z07:00:00"}
+// postgresLayouts are the two forms besides RFC 3339 that PostgreSQL prints: with a zone offset in hours only, and with
+// a zone offset that includes seconds.
+var postgresLayouts = []string{"2006-01-02T15:04:05Z07", "2006-01-02T15:04:05Z07:00:00"}
 
 // fitsNanoseconds reports whether a time is in a year whose nanoseconds since 1970 fit into an int64. The local stores
 // keep times in that form.
 func fitsNanoseconds(t time.Time) bool { return t.Year() >= 1678 && t.Year() <= 2261 }
 
-// parseTime parses a time in one of timeLayouts, and converts it to UTC. It returns the zero time if text is nil.
+// parseTime parses a time, also in one of postgresLayouts, or a date. It returns the zero time if text is nil.
 func parseTime(text *string) (time.Time, error) {
 	if text == nil {
 		return time.Time{}, nil
 	}
 
-	for _, layout := range timeLayouts {
-		t, err := time.Parse(layout, strings.Replace(*text, " ", "T", 1))
+	withT := strings.Replace(*text, " ", "T", 1)
+	t, _, err := timetext.Span(withT)
+	for _, layout := range postgresLayouts {
 		if err != nil {
-			continue
+			t, err = time.Parse(layout, withT)
 		}
-
-		t = t.UTC()
-		if !fitsNanoseconds(t) {
-			return time.Time{}, fmt.Errorf("the time %.100q must be after 1677 and before 2262", *text)
-		}
-
-		return t, nil
 	}
 
-	return time.Time{}, fmt.Errorf("%.100q is not a time with a zone, such as 2020-01-31T12:00:00Z or "+
-		"2020-01-31 12:00:00+01; export a column without a zone as created_at AT TIME ZONE 'UTC'", *text)
+	switch t = t.UTC(); {
+	case err != nil:
+		return time.Time{}, fmt.Errorf("%.100q is not a time with a zone, such as 2020-01-31T12:00:00Z or "+
+			"2020-01-31 12:00:00+01; export a column without a zone as created_at AT TIME ZONE 'UTC'", *text)
+	case !fitsNanoseconds(t):
+		return time.Time{}, fmt.Errorf("the time %.100q must be after 1677 and before 2262", *text)
+	}
+
+	return t, nil
 }
 
 // check validates the fields of a decoded line.

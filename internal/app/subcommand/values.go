@@ -1,6 +1,7 @@
 package subcommand
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -8,6 +9,8 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 )
 
 // Fraction is a number that can also be given in percent: 0.05 or 5%.
@@ -28,25 +31,25 @@ func (f *Fraction) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Times returns the parser option for flags of the type time.Time. They accept an RFC 3339 time or a date. A date
-// without a time means midnight UTC.
+// Times returns the parser option for flags of the type time.Time. They accept an RFC 3339 time or a date. A flag gets
+// the start of that day, or its end if the flag is an inclusive upper limit with the tag type:"until".
 func Times() kong.Option {
-	return kong.TypeMapper(reflect.TypeFor[time.Time](),
-		kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
-			var text string
-			if err := ctx.Scan.PopValueInto("time", &text); err != nil {
-				return err
-			}
+	return kong.OptionFunc(func(parser *kong.Kong) error {
+		return errors.Join(
+			kong.TypeMapper(reflect.TypeFor[time.Time](), timeMapper(timetext.Start)).Apply(parser),
+			kong.NamedMapper("until", timeMapper(timetext.End)).Apply(parser))
+	})
+}
 
-			for _, layout := range []string{time.RFC3339, time.DateOnly} {
-				// The zero time is rejected, because it means that the flag is not set.
-				if t, err := time.Parse(layout, text); err == nil && !t.IsZero() {
-					target.Set(reflect.ValueOf(t))
-					return nil
-				}
-			}
+func timeMapper(parse func(text string) (time.Time, error)) kong.MapperFunc {
+	return func(ctx *kong.DecodeContext, target reflect.Value) error {
+		var text string
+		if err := ctx.Scan.PopValueInto("time", &text); err != nil {
+			return err
+		}
 
-			return fmt.Errorf("%q is not a time such as 2026-01-31T12:00:00Z, or a date such as 2026-01-31, after the "+
-				"first moment of the year 1", text)
-		}))
+		t, err := parse(text)
+		target.Set(reflect.ValueOf(t))
+		return err
+	}
 }

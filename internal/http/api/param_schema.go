@@ -51,9 +51,10 @@ func TextParams(descriptions map[string]string) (params []QueryParam) {
 	return params
 }
 
-// FormattedParam returns a parameter that accepts a text in a JSON Schema format, such as "date-time".
-func FormattedParam(name, description, format string) QueryParam {
-	return QueryParam{Name: name, Description: description, Schema: huma.Schema{Type: huma.TypeString, Format: format}}
+// TimeParam returns a parameter that accepts a time or a date.
+func TimeParam(name, description string) QueryParam {
+	formats := []*huma.Schema{{Type: huma.TypeString, Format: "date-time"}, {Type: huma.TypeString, Format: "date"}}
+	return QueryParam{Name: name, Description: description, Schema: huma.Schema{AnyOf: formats}}
 }
 
 // ChoiceParam returns a parameter that accepts one of the values.

@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
@@ -193,19 +194,24 @@ func (p *Params) Version(name string, minimum int64) event.Version {
 	return event.Version(n)
 }
 
-// Time returns an RFC 3339 time, or the zero time if the parameter is absent.
-func (p *Params) Time(name string) time.Time {
+// Time returns a time, or the start of a date. It returns the zero time if the parameter is absent.
+func (p *Params) Time(name string) time.Time { return p.parseTime(name, timetext.Start) }
+
+// Until is like Time for an inclusive upper limit, so it returns the end of a date.
+func (p *Params) Until(name string) time.Time { return p.parseTime(name, timetext.End) }
+
+func (p *Params) parseTime(name string, parse func(text string) (time.Time, error)) time.Time {
 	s := p.Values.Get(name)
 	if s == "" {
 		return time.Time{}
 	}
 
-	t, ok := reads.ParseTime(s)
-	if !ok {
-		p.Fail(name, fmt.Sprintf("%s is not a time such as 1997-01-31T12:00:00Z%s", reads.Quote(s), PlusHint(s)))
+	t, err := parse(s)
+	if err != nil {
+		p.Fail(name, err.Error()+PlusHint(s))
 	}
 
-	return t
+	return t.Truncate(time.Microsecond) // the precision of the read models
 }
 
 // PlusHint returns a hint for an error message if a time contains a space, and otherwise "". The space is usually the

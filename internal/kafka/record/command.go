@@ -147,7 +147,8 @@ func ParseCommand(
 			if parseErr != nil || parsed.Truncate(time.Microsecond).IsZero() || parsed.Year() < 1 ||
 				parsed.Year() > 9999 {
 				malformed(hTime, hdr.Value,
-					"an RFC 3339 time such as 1997-01-01T00:00:00Z, between the years 1 and 9999")
+					"an RFC 3339 time such as 1997-01-01T00:00:00Z, between the years 1 and 9999; CloudEvents "+
+						"allows no plain date, so append T00:00:00Z to one")
 				continue
 			}
 

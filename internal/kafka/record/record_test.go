@@ -131,7 +131,7 @@ func TestCommandByHand(t *testing.T) {
 func TestTimeOutOfRangeIsRejected(t *testing.T) {
 	for _, at := range []string{
 		"0001-01-01T00:00:00Z", "0001-01-01T00:00:00.0000001Z", "0001-01-01T00:00:00+01:00",
-		"9999-12-31T23:59:59-01:00",
+		"9999-12-31T23:59:59-01:00", "2010-12-03",
 	} {
 		r := &kgo.Record{
 			Key: []byte("o-1"),

@@ -24,7 +24,8 @@ const (
 //
 // The content type is [ContentTypeProtobuf] or [ContentTypeJSON]. An empty content type means JSON, and parameters such
 // as charset are ignored. In protobuf, unknown fields are preserved. In JSON, unknown and duplicate fields are errors,
-// and an enum value can be given by its word (see [Word]), its name or its number.
+// an enum value can be given by its word (see [Word]), its name or its number, and a timestamp by a date, which stands
+// for the start of that day in UTC.
 //
 // Errors wrap [event.ErrMalformed]. They describe the problem and its location in terms that a client understands.
 func Unmarshal(contentType string, data []byte, m proto.Message) error {
@@ -69,12 +70,12 @@ func unmarshal(binary proto.UnmarshalOptions, contentType string, data []byte, m
 	return nil
 }
 
-// unmarshalJSON decodes protobuf JSON in which enum values may be words. It searches for words only after an error, so
-// that other messages are parsed only once.
+// unmarshalJSON decodes protobuf JSON in which enum values may be words, and timestamps may be dates. It searches for
+// them only after an error, so that other messages are parsed only once.
 func unmarshalJSON(data []byte, m proto.Message) error {
 	err := protojson.Unmarshal(data, m)
-	if err != nil && strings.Contains(err.Error(), "enum") {
-		if replaced := replaceEnumWords(data, m.ProtoReflect().Descriptor()); replaced != nil {
+	if err != nil && (strings.Contains(err.Error(), "enum") || strings.Contains(err.Error(), "Timestamp")) {
+		if replaced := expandShortForms(data, m.ProtoReflect().Descriptor()); replaced != nil {
 			data = replaced
 			err = protojson.Unmarshal(data, m)
 		}

@@ -1,12 +1,10 @@
 package codec
 
 import (
-	"encoding/json"
 	"strconv"
 	"strings"
 	"unicode"
 
-	"github.com/tidwall/gjson"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
@@ -52,35 +50,4 @@ func ValueOf(enum protoreflect.EnumDescriptor, word string) protoreflect.EnumVal
 	}
 
 	return nil
-}
-
-// replaceEnumWords replaces the enum words in a JSON message with the value names that protobuf JSON requires. It
-// returns nil if data is not valid JSON or contains no enum words.
-func replaceEnumWords(data []byte, d protoreflect.MessageDescriptor) []byte {
-	if !json.Valid(data) {
-		return nil
-	}
-
-	var out []byte // the result for data[:copied]
-	copied := 0
-	scalarVisitor(func(field protoreflect.FieldDescriptor, value gjson.Result) {
-		enum := field.Enum()
-		if enum == nil || value.Type != gjson.String {
-			return
-		}
-		if enum.Values().ByName(protoreflect.Name(value.Str)) != nil {
-			return // already a name
-		}
-
-		if enumValue := ValueOf(enum, value.Str); enumValue != nil {
-			out = append(out, data[copied:value.Index]...)
-			out = strconv.AppendQuote(out, string(enumValue.Name()))
-			copied = value.Index + len(value.Raw)
-		}
-	}).visitMessage(gjson.ParseBytes(data), d, MaxDepth)
-	if out == nil {
-		return nil
-	}
-
-	return append(out, data[copied:]...)
 }

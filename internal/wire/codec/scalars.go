@@ -5,7 +5,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// scalarVisitor is called for each value in a JSON message whose field is not a message, in the order of the text.
+// scalarVisitor is called for each value in a JSON message whose field is a timestamp or not a message, in the order of
+// the text.
 type scalarVisitor func(field protoreflect.FieldDescriptor, value gjson.Result)
 
 func (visit scalarVisitor) visitMessage(object gjson.Result, d protoreflect.MessageDescriptor, levels int) {
@@ -47,9 +48,13 @@ func (visit scalarVisitor) visitElements(container gjson.Result, field protorefl
 }
 
 func (visit scalarVisitor) visitValue(value gjson.Result, field protoreflect.FieldDescriptor, levels int) {
-	if field.Message() != nil {
+	if field.Message() != nil && !isTimestamp(field) {
 		visit.visitMessage(value, field.Message(), levels-1)
 	} else {
 		visit(field, value)
 	}
+}
+
+func isTimestamp(field protoreflect.FieldDescriptor) bool {
+	return field.Message() != nil && field.Message().FullName() == "google.protobuf.Timestamp"
 }

@@ -66,8 +66,8 @@ func (h *Handler) ListEvents(call *api.Call) error {
 func (h *Handler) GetState(call *api.Call) error {
 	at := readstore.At{
 		Version:     call.Params.Version("version", 1),
-		RecordedAt:  call.Params.Time("recordedAt"),
-		EffectiveAt: call.Params.Time("effectiveAt"),
+		RecordedAt:  call.Params.Until("recordedAt"),
+		EffectiveAt: call.Params.Until("effectiveAt"),
 	}
 
 	req, err := api.QueryRequest(call)

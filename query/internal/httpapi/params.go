@@ -37,13 +37,13 @@ var (
 	}
 	StateParams = []api.QueryParam{
 		api.NumberParam("version", "The state after this many events.", 1, noMaximum, noDefault),
-		api.FormattedParam("recordedAt",
-			"The state as it was known at this time. It is built from the events that had been recorded by then.",
-			"date-time"),
-		api.FormattedParam("effectiveAt",
-			"The state at this time, according to current knowledge. It is built from the events that had happened "+
-				"by then, in the order of the stream. If that leaves out events before a backdated one, the "+
-				"field omitted names them.", "date-time"),
+		api.TimeParam("recordedAt",
+			"The state as it was known at this time, or at the end of this day. It is built from the events that had "+
+				"been recorded by then."),
+		api.TimeParam("effectiveAt",
+			"The state at this time, or at the end of this day, according to current knowledge. It is built from the "+
+				"events that had happened by then, in the order of the stream. If that leaves out events before a "+
+				"backdated one, the field omitted names them."),
 	}
 )
 

@@ -15,8 +15,8 @@ var RefusalParams = []api.QueryParam{
 	api.TextParam("code", "The code of the outcome, such as `permission_denied`."),
 	api.TextParam("aggregate", "The type of the stream."),
 	api.TextParam("stream", "The ID of the stream."),
-	api.FormattedParam("from", "The earliest time.", "date-time"),
-	api.FormattedParam("to", "The time before which the commands were refused.", "date-time"),
+	api.TimeParam("from", "The earliest time or day."),
+	api.TimeParam("to", "The time or day before which the commands were refused."),
 	api.LimitParam,
 	api.CursorParam,
 }

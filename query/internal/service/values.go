@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
@@ -75,14 +76,6 @@ func parseAmount(text string) (string, error) {
 // parseTimeSpan returns the inclusive start and the exclusive end of a date or a time. The span of a date is the whole
 // day. The span of a time is one microsecond, which is the precision of the read models.
 func parseTimeSpan(text string) (start, end time.Time, err error) {
-	if day, err := time.Parse(time.DateOnly, text); err == nil && day.Year() >= 1 {
-		return day, day.AddDate(0, 0, 1), nil
-	}
-
-	if instant, ok := reads.ParseTime(text); ok {
-		return instant, instant.Add(time.Microsecond), nil
-	}
-
-	return start, end, fmt.Errorf("%s is neither a date such as 1997-01-31 nor a time such as 1997-01-31T12:00:00Z",
-		reads.Quote(text))
+	first, last, err := timetext.Span(text)
+	return first.Truncate(time.Microsecond), last.Truncate(time.Microsecond).Add(time.Microsecond), err
 }

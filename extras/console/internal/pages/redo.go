@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -82,10 +82,10 @@ func redoSelectionOf(form url.Values) (jobs.RedoSelection, error) {
 		Types:    strings.Fields(strings.ReplaceAll(form.Get("types"), ",", " ")),
 		Rejected: form.Get("rejected") == "true",
 	}
-	for name, limit := range map[string]*time.Time{"from": &selection.From, "before": &selection.Before} {
+	for name, limit := range map[string]*timetext.Time{"from": &selection.From, "before": &selection.Before} {
 		text := strings.TrimSpace(form.Get(name))
 		if text != "" && limit.UnmarshalText([]byte(text)) != nil {
-			return selection, badRequest("“" + text + "” is not a time such as 2026-01-31T09:00:00Z.")
+			return selection, badRequest("“" + text + "” is not a time such as 2026-01-31T09:00:00Z or 2026-01-31.")
 		}
 	}
 
