@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -15,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 type policyCmd struct {
@@ -110,6 +114,7 @@ type policyExplainCmd struct {
 	Attr      map[string]string   `help:"Attributes and relations of the stream's state, such as status=paid, owner=u-1 or editors=u-1,u-2. All others have their initial values."`
 	New       bool                `help:"Assume that the stream does not exist yet."`
 	Assigns   map[string]string   `help:"Relations that the command assigns to users, such as owner=u-1."`
+	Body      string              `placeholder:"JSON" help:"The command's fields, including prepared ones. Required if a policy reads them."`
 	Backdated bool                `help:"Assume that the command sets its own effective time."`
 	Settings  subcommand.Settings `embed:""`
 }
@@ -200,7 +205,8 @@ func (c *policyExplainCmd) explainQuery(
 	caller principal.Principal,
 	result *policyExplainResult,
 ) (policy.Explanation, error) {
-	hasCommandArguments := c.Resource != "" || len(c.Attr) > 0 || c.New || len(c.Assigns) > 0 || c.Backdated
+	hasCommandArguments := c.Resource != "" || len(c.Attr) > 0 || c.New || len(c.Assigns) > 0 || c.Backdated ||
+		c.Body != ""
 	if hasCommandArguments {
 		return policy.Explanation{}, subcommand.UsageErrorf(
 			"%s is a query, which has no resource and no attributes", c.Action)
@@ -235,12 +241,23 @@ func (c *policyExplainCmd) explainCommand(
 
 	facts := aggregate.Facts(stream.Stream, aggregate.Initial())
 	facts.Assigned = aggregates.Members{}
+	var body proto.Message
+	if c.Body != "" {
+		decoded, err := aggregate.Codec.DecodeCommand(commandType.Type, codec.ContentTypeJSON, []byte(c.Body))
+		if err != nil {
+			return policy.Explanation{}, subcommand.UsageErrorf("--body: %v", err)
+		}
+
+		body, _ = decoded.(proto.Message)
+		maps.Copy(facts.Assigned, aggregate.Assigned(decoded))
+	}
+
 	if err := c.applyFlags(aggregate, facts); err != nil {
 		return policy.Explanation{}, subcommand.UsageError{Err: err}
 	}
 
 	result.Action = commandType.Type
-	return set.ExplainCommand(&policy.Request{
+	explanation, err := set.ExplainCommand(&policy.Request{
 		Principal: caller,
 		Command:   commandType.Type,
 		Tenant:    stream.Tenant,
@@ -249,7 +266,14 @@ func (c *policyExplainCmd) explainCommand(
 		Exists:    !c.New,
 		Facts:     func() aggregates.Facts { return facts },
 		Backdated: c.Backdated,
+		Body:      body,
 	})
+	if errors.Is(err, policy.ErrNoBody) {
+		return explanation, subcommand.UsageErrorf("a policy reads the fields of %s; give them with --body",
+			commandType.Type)
+	}
+
+	return explanation, err
 }
 
 // write prints the result as a table.

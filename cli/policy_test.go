@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestPolicyCheck(t *testing.T) {
@@ -173,6 +175,23 @@ func TestPolicyExplain(t *testing.T) {
 			t.Errorf("%s: %d, %s", want, code, errs)
 		}
 	}
+}
+
+func TestPolicyExplainSeesTheBody(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "few.cedar"), []byte(`@id("few")
+		permit (principal is User, action == Action::"order.v1.AddLine", resource)
+		when { context.command.quantity <= 100 };`), 0o600))
+	explain := func(args ...string) string {
+		common := []string{"policy", "explain", "--policy-dir", dir, "--principal", "user:ada", "add-line", "order/o-1"}
+		_, out, errs := runCLI(t, "", nil, append(common, args...)...)
+		return out + errs
+	}
+
+	require.Regexp(t, `^allow +by few`, explain("--body", `{"quantity": 100}`))
+	require.Regexp(t, `^deny +by default-deny`, explain("--body", `{"quantity": 101}`))
+	require.Contains(t, explain(), "give them with --body")
+	require.Contains(t, explain("--body", `{"units": 1}`), `unknown field "units"`)
 }
 
 // A mistake in the policies or the keys keeps the program from starting. The error shows where it is.

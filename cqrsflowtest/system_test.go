@@ -59,6 +59,7 @@ func TestMain(m *testing.M) {
 		cqrsflow.Aggregate(selfShipping, cqrsflow.List("status", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Policies(order.Policies),
+		cqrsflow.Policies(limitPolicy),
 		elasticsearch.Config{URL: []string{"a URL that would fail the start"}}.Part(offIndex),
 		cqrsflow.Query(baskets.ByLoyalty),
 		embedded.Part())

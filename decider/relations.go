@@ -112,7 +112,7 @@ var relationName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
 
 // reservedRelationNames are the built-in attributes of policies, and the standard columns of lists.
 var reservedRelationNames = []string{
-	"exists", "backdated", "own",
+	"exists", "backdated", "command", "own",
 	"id", "tenant", "version", "state", "created_at", "updated_at", "snapshot", "bytes", "words", "state_times",
 }
 

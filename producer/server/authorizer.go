@@ -32,5 +32,6 @@ func policyRequestOf(request *processor.AuthorizationRequest) *policy.Request {
 		Exists:    request.Exists,
 		Facts:     request.Facts,
 		Backdated: request.Backdated,
+		Body:      request.Body,
 	}
 }

@@ -119,6 +119,20 @@ func TestPreviewObeysRelations(t *testing.T) {
 	}
 }
 
+// A user whom the policies limit to some values still gets the button, but only for the user's own streams.
+func TestPreviewOffersACommandThatSomeBodyPermits(t *testing.T) {
+	f := guarded(t, `@id("reads") permit (principal, action == Action::"orders.read", resource);
+		@id("few") permit (principal in Role::"guest", action == Action::"order.v1.AddLine", resource)
+		when { resource.owner == principal && context.command.quantity == 77 };`)
+	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Customer: "ada"}, Version: 1}
+	for who, want := range map[string]bool{"ada/guest": true, "bea/guest": false} {
+		r := f.as(who, http.MethodGet, "/v1/orders/o1/preview", "").want(200)
+		if got := strings.Contains(r.body, `"add-line"`); got != want {
+			t.Errorf("%s may add a line: got %v, want %v: %s", who, got, want, r.body)
+		}
+	}
+}
+
 // The outcome of a command comes with the command itself, for those who may see the history.
 func TestTheCommandItself(t *testing.T) {
 	f := guarded(t)

@@ -29,10 +29,15 @@ type ConsideredPolicy struct {
 	Why     string `json:"why,omitempty"`
 }
 
-// ExplainCommand is like Command, but also explains the decision. It fails if the command is unknown, or if the
-// attributes are not as declared.
+// ExplainCommand is like Command, but also explains the decision. It fails if the command is unknown, if the
+// attributes are not as declared, or with ErrNoBody.
 func (s *Set) ExplainCommand(r *Request) (Explanation, error) {
-	eval, err := s.vocabulary.commandEvaluation(r, s.anonymous)
+	fields := s.applyingTo(r.Principal).fieldsFor(r)
+	if _, err := fields.read(r.Body); err != nil && r.Body != nil {
+		return Explanation{Decision: Decision{Policy: DefaultDeny, Err: err}}, nil
+	}
+
+	eval, err := s.vocabulary.commandEvaluation(r, fields, s.anonymous)
 	if err != nil {
 		return Explanation{}, err
 	}
@@ -85,10 +90,10 @@ func (s *Set) explain(p principal.Principal, eval *evaluation) Explanation {
 			considered.Why = "the principal is not " + describeScope(policy.Principal)
 		case !matches(eval, ast.Policy{Principal: matchAll, Action: matchAll, Resource: policy.Resource}):
 			considered.Why = "the resource is not " + describeScope(policy.Resource)
+		case !slices.ContainsFunc(applying.policies, func(other namedPolicy) bool { return other.id == named.id }):
+			considered.Why = "it does not name Anonymous, so it covers anonymous callers only in public queries"
 		case !matches(eval, policy):
 			considered.Why = "its conditions do not hold"
-		case !slices.Contains(applying.policies, named):
-			considered.Why = "it does not name Anonymous, so it covers anonymous callers only in public queries"
 		default:
 			considered.Applies = true
 		}

@@ -63,7 +63,7 @@ func (s *Set) findHold(r *Request) (denial Decision, ok bool) {
 		return Decision{}, false
 	}
 
-	eval, err := s.vocabulary.streamEvaluation(r, r.Aggregate, s.anonymous)
+	eval, err := s.vocabulary.streamEvaluation(r, r.Aggregate, cedar.Record{}, s.anonymous)
 	if err != nil {
 		return Decision{Policy: DefaultDeny, Err: err}, true
 	}

@@ -219,6 +219,11 @@ func (s *Set) add(id cedar.PolicyID, policy *cedar.Policy) error {
 		return err
 	}
 
+	fields, err := s.vocabulary.fieldsReadBy((*ast.Policy)(policy.AST()))
+	if err != nil {
+		return err
+	}
+
 	if err := s.addTestedRelations((*ast.Policy)(policy.AST())); err != nil {
 		return err
 	}
@@ -246,7 +251,7 @@ func (s *Set) add(id cedar.PolicyID, policy *cedar.Policy) error {
 		return err
 	}
 	if namesStream && policy.Effect() == cedar.Forbid {
-		s.holds = append(s.holds, namedPolicy{id, evaluated})
+		s.holds = append(s.holds, namedPolicy{id: id, policy: evaluated})
 	}
 
 	isStateful, err := readsStream(policy)
@@ -254,12 +259,17 @@ func (s *Set) add(id cedar.PolicyID, policy *cedar.Policy) error {
 		return err
 	}
 	if isStateful {
-		s.stateful = append(s.stateful, namedPolicy{id, withoutConditions(policy)})
+		s.stateful = append(s.stateful, namedPolicy{id: id, policy: withoutConditions(policy)})
 	}
 
-	s.policies = append(s.policies, namedPolicy{id, evaluated})
+	named := namedPolicy{id: id, policy: evaluated, fields: fields}
+	if len(fields) > 0 {
+		named.anyBody = forAnyBody(evaluated)
+	}
+
+	s.policies = append(s.policies, named)
 	if policy.Effect() == cedar.Permit {
-		s.possible = append(s.possible, namedPolicy{id, withoutConditions(policy)})
+		s.possible = append(s.possible, namedPolicy{id: id, policy: withoutConditions(policy)})
 	}
 
 	return nil

@@ -245,7 +245,7 @@ func (f *relationFinder) relationTestedBy(node ast.IsNode) string {
 // checkAttribute records an error if an attribute is a relation. It is called for the uses that are not tests.
 func (f *relationFinder) checkAttribute(attribute ast.StrOpNode) {
 	name := string(attribute.Value)
-	if isVariable(attribute.Arg, "context") { // the context of a query is empty
+	if isVariable(attribute.Arg, "context") || readsCommand(attribute.Arg) { // the context of a query is empty
 		return
 	}
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/cedar-policy/cedar-go"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -26,6 +27,10 @@ type Request struct {
 	Facts func() aggregates.Facts
 	// Backdated reports whether the command sets the effective time of its events.
 	Backdated bool
+	// Body is read only if a policy that names its fields applies to the principal and the command.
+	Body proto.Message
+	// AnyBody asks whether the command could be permitted with some body. It is only for predictions.
+	AnyBody bool
 }
 
 // evaluation is the input for Cedar: a request, and the entities that the request refers to.
@@ -50,21 +55,36 @@ func (e *evaluation) Get(id cedar.EntityUID) (cedar.Entity, bool) {
 	return action, ok
 }
 
-// commandEvaluation returns the evaluation of a command. It fails if the vocabulary does not contain the command. It
-// also fails if the attributes differ from their declaration, because the policies were validated against the
-// declaration.
-func (v *Vocabulary) commandEvaluation(request *Request, anonymousRoles []string) (*evaluation, error) {
+// commandEvaluation returns the evaluation of a command, with the selected fields of its body. It fails if the
+// vocabulary does not contain the command. It also fails if the attributes differ from their declaration, because the
+// policies were validated against the declaration.
+func (v *Vocabulary) commandEvaluation(
+	request *Request, fields selection, anonymousRoles []string,
+) (*evaluation, error) {
 	aggregate, ok := v.commands[request.Command]
 	if !ok {
 		return nil, fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, request.Command)
 	}
 
-	return v.streamEvaluation(request, aggregate, anonymousRoles)
+	command, err := fields.read(request.Body)
+	if err != nil {
+		return nil, err
+	}
+
+	return v.streamEvaluation(request, aggregate, command, anonymousRoles)
+}
+
+// anyStreamEvaluation returns an evaluation of a known command that suffices for policies that read no stream.
+func (v *Vocabulary) anyStreamEvaluation(
+	p principal.Principal, anonymousRoles []string, command string, context cedar.RecordMap,
+) *evaluation {
+	anyStream := cedar.Entity{UID: uid(v.resources[v.commands[command]].typ, "")}
+	return v.newEvaluation(p, anonymousRoles, command, anyStream, context)
 }
 
 // streamEvaluation implements commandEvaluation for a resource of the given aggregate.
 func (v *Vocabulary) streamEvaluation(
-	request *Request, aggregate string, anonymousRoles []string,
+	request *Request, aggregate string, command cedar.Record, anonymousRoles []string,
 ) (*evaluation, error) {
 	declared := v.resources[aggregate]
 	facts := request.Facts()
@@ -82,6 +102,7 @@ func (v *Vocabulary) streamEvaluation(
 	context := cedar.RecordMap{
 		attrBackdated: cedar.Boolean(request.Backdated),
 		attrTenant:    cedar.String(request.Tenant),
+		attrCommand:   command,
 	}
 	for _, relation := range declared.relations {
 		v.setRelation(attributes, relation, facts.Members[relation])

@@ -19,8 +19,8 @@ type expression = map[string]any
 func (v *Vocabulary) forValidation(policy *cedar.Policy) (*cedar.Policy, error) {
 	return rewrite(policy, func(e expression) expression {
 		operands, _ := e["contains"].(expression)
-		_, name := attributeOf(operands["left"])
-		if many := v.relations[name]; !many {
+		entity, name := attributeOf(operands["left"])
+		if many := v.relations[name]; !many || isInCommand(entity) {
 			return e
 		}
 
@@ -54,6 +54,12 @@ func attributeOf(value any) (entity expression, name string) {
 	entity, _ = operands["left"].(expression)
 	name, _ = operands["attr"].(string)
 	return entity, name
+}
+
+// isInCommand is namesInCommand for the JSON format.
+func isInCommand(e expression) bool {
+	entity, name := attributeOf(e)
+	return entity != nil && ((entity["Var"] == "context" && name == attrCommand) || isInCommand(entity))
 }
 
 // rewrite returns a copy of a policy in which each expression is replaced by the result of the function.

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -50,21 +51,23 @@ type Set struct {
 type namedPolicy struct {
 	id     cedar.PolicyID
 	policy *cedar.Policy
+	// fields contains the fields that the policy reads, by command. It is empty outside of Set.policies.
+	fields map[string][]fieldPath
+	// anyBody is forAnyBody of a policy that has fields.
+	anyBody *cedar.Policy
 }
 
 // Possible decides whether p could be permitted to send a command for any stream in any state. It is a cheap check
 // before the command is published. If Possible allows a command, Command may still deny it.
 func (s *Set) Possible(p principal.Principal, command string) Decision {
-	aggregate, ok := s.vocabulary.commands[command]
-	if !ok {
+	if _, ok := s.vocabulary.commands[command]; !ok {
 		return Decision{
 			Policy: DefaultDeny,
 			Err:    fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, command),
 		}
 	}
 
-	anyStream := cedar.Entity{UID: uid(s.vocabulary.resources[aggregate].typ, "")}
-	eval := s.vocabulary.newEvaluation(p, s.anonymous, command, anyStream, nil)
+	eval := s.vocabulary.anyStreamEvaluation(p, s.anonymous, command, nil)
 	unconditional := &Set{policies: s.applyingTo(p).possible}
 	return unconditional.decide(eval)
 }
@@ -112,16 +115,62 @@ func (s *Set) Command(r *Request) Decision {
 		return denial
 	}
 
-	if decision, ok := s.decideStateless(r); ok {
-		return decision
+	known := s.decideStateless(r)
+	if known.isValid {
+		return known.Decision
 	}
 
-	eval, err := s.vocabulary.commandEvaluation(r, s.anonymous)
+	fields := known.fields
+	if r.AnyBody {
+		fields = nil
+	}
+
+	eval, err := s.vocabulary.commandEvaluation(r, fields, s.anonymous)
 	if err != nil {
 		return Decision{Policy: DefaultDeny, Err: err}
 	}
 
+	if r.AnyBody {
+		return s.forAnyBody().decide(eval)
+	}
+
 	return s.decide(eval)
+}
+
+// forAnyBody returns a set that decides without the fields of a command. It supports only decide.
+func (s *Set) forAnyBody() *Set {
+	policies := make([]namedPolicy, len(s.policies))
+	for i, named := range s.policies {
+		policies[i] = namedPolicy{id: named.id, policy: cmp.Or(named.anyBody, named.policy)}
+	}
+
+	return &Set{policies: policies}
+}
+
+// fieldsFor returns the fields of a command that the policies for its principal read.
+func (s *Set) fieldsFor(r *Request) (fields selection) {
+	for _, named := range s.policies {
+		paths := named.fields[r.Command]
+		if len(paths) == 0 {
+			continue
+		}
+
+		all := ast.ScopeTypeAll{}
+		scope := ast.Policy{Principal: named.policy.AST().Principal, Action: all, Resource: all}
+		if !matches(s.vocabulary.anyStreamEvaluation(r.Principal, s.anonymous, r.Command, nil), scope) {
+			continue
+		}
+
+		if fields == nil {
+			fields = selection{}
+		}
+
+		for _, path := range paths {
+			fields.add(path)
+		}
+	}
+
+	return fields
 }
 
 // decide evaluates the policies for a request. It denies the request if any policy cannot be evaluated.

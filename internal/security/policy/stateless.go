@@ -13,34 +13,36 @@ import (
 // statelessDecision is the cached result for a principal and a command.
 type statelessDecision struct {
 	Decision
-	// isValid is false if a policy could decide differently for another stream.
+	// isValid is false if a policy could decide differently for another stream or another body.
 	isValid bool
+	// fields contains the fields of the body that the complete evaluation then needs. Nothing may modify it.
+	fields selection
 }
 
-// decideStateless returns the decision about a command, if no policy that reads the stream applies to its principal
-// and its type. It leaves an unknown command to the complete evaluation, which reports the mistake.
-func (s *Set) decideStateless(r *Request) (decision Decision, ok bool) {
-	aggregate, isKnown := s.vocabulary.commands[r.Command]
-	if !isKnown {
-		return Decision{}, false
+// decideStateless returns a valid decision about a command, if no policy that reads the stream or the body applies to
+// its principal and its type. It leaves an unknown command to the complete evaluation, which reports the mistake.
+func (s *Set) decideStateless(r *Request) statelessDecision {
+	if _, isKnown := s.vocabulary.commands[r.Command]; !isKnown {
+		return statelessDecision{}
 	}
 
 	key := newCacheKey(r.Principal, r.Command)
 	key.isBackdated = r.Backdated
 	cached, isCached := s.decisions.get(key)
 	if isCached {
-		return cached.Decision, cached.isValid
+		return cached
 	}
 
-	anyStream := cedar.Entity{UID: uid(s.vocabulary.resources[aggregate].typ, "")}
 	context := cedar.RecordMap{attrBackdated: cedar.Boolean(r.Backdated)}
-	eval := s.vocabulary.newEvaluation(r.Principal, s.anonymous, r.Command, anyStream, context)
-	if stateful := (&Set{policies: s.stateful}).decide(eval); !stateful.Allowed {
+	eval := s.vocabulary.anyStreamEvaluation(r.Principal, s.anonymous, r.Command, context)
+	if stateful := (&Set{policies: s.stateful}).decide(eval); stateful.Allowed {
+		cached = statelessDecision{fields: s.fieldsFor(r)}
+	} else {
 		cached = statelessDecision{Decision: s.decide(eval), isValid: true}
 	}
 
 	s.decisions.put(key, cached)
-	return cached.Decision, cached.isValid
+	return cached
 }
 
 // readsStream reports whether the result of a policy can depend on more than the principal, the action and

@@ -29,7 +29,7 @@ func TestRememberedDecisionsEqualEvaluations(t *testing.T) {
 	} {
 		set := parse(t, clerks+rule)
 		for _, r := range variedRequests() {
-			eval, err := set.vocabulary.streamEvaluation(r, "order", nil)
+			eval, err := set.vocabulary.commandEvaluation(r, nil, nil)
 			require.NoError(t, err)
 			require.Equal(t, set.applyingTo(r.Principal).decide(eval), set.Command(r), "%s\n%+v", rule, r)
 		}
@@ -61,11 +61,8 @@ func variedRequests() (requests []*Request) {
 
 func TestOnlyDecisionsByRoleAreRemembered(t *testing.T) {
 	set := builtIn(t)
-	_, isStateless := set.decideStateless(orderRequest(clerk, "PayOrder", "ada"))
-	require.True(t, isStateless, "a clerk")
-
-	_, isStateless = set.decideStateless(orderRequest(customer, "PayOrder", "ada"))
-	require.False(t, isStateless, "a customer")
+	require.True(t, set.decideStateless(orderRequest(clerk, "PayOrder", "ada")).isValid, "a clerk")
+	require.False(t, set.decideStateless(orderRequest(customer, "PayOrder", "ada")).isValid, "a customer")
 }
 
 func TestFactsAreComputedOnlyIfAPolicyReadsTheStream(t *testing.T) {

@@ -38,14 +38,17 @@ const (
 	// pipeline is the resource for the status and repair of everything between commands and read models.
 	pipeline = "pipeline"
 
-	// attrExists is an attribute of streams. attrBackdated and attrTenant belong to the context of commands.
+	// attrExists is an attribute of streams. The others belong to the context of commands.
 	attrExists    = "exists"
 	attrBackdated = "backdated"
 	attrTenant    = "tenant"
+	attrCommand   = "command"
 )
 
 // commandContext declares the attributes that the context of every command has.
-const commandContext = attrBackdated + ": Bool, " + attrTenant + ": String"
+func commandContext(schema commandSchema) string {
+	return fmt.Sprintf("%s: Bool, %s: String,\n    %s: %s", attrBackdated, attrTenant, attrCommand, schema.cedarType())
+}
 
 // Vocabulary contains everything that policies can refer to: principals, actions, resources and their attributes. It is
 // immutable, and safe for concurrent use.
@@ -59,6 +62,8 @@ type Vocabulary struct {
 	resources map[string]resource
 	// commands maps a command type to the aggregate's name.
 	commands map[string]string
+	// schemas maps a command type to its fields.
+	schemas map[string]commandSchema
 	// queries maps a query type to its read model.
 	queries map[string]ReadModel
 	// relations contains the names of all relations. The value reports whether the relation can have several users.
@@ -93,6 +98,7 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 		actions:   map[cedar.EntityUID]cedar.Entity{},
 		resources: map[string]resource{},
 		commands:  map[string]string{},
+		schemas:   map[string]commandSchema{},
 		queries:   map[string]ReadModel{},
 		relations: map[string]bool{},
 	}
@@ -120,6 +126,12 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 		}
 
 		vocabulary.resources[t.Name] = r
+		for _, command := range t.OwnCommands() {
+			if command.Type != personal.ForgetType {
+				vocabulary.schemas[command.Type] = schemaOf(t, command, types)
+			}
+		}
+
 		vocabulary.declareAggregate(&text, t, r)
 		if t.Personal {
 			vocabulary.personalTypes = append(vocabulary.personalTypes, t)
@@ -212,7 +224,7 @@ func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *ag
 		v.declareAction(schemaText, c.Type, allCommands)
 		fmt.Fprintf(schemaText,
 			" appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s%s}\n};\n",
-			typeUser, typeService, typeAnonymous, res.typ, context, commandContext)
+			typeUser, typeService, typeAnonymous, res.typ, context, commandContext(v.schemas[c.Type]))
 	}
 
 	model := ReadModel{Name: aggregate.Plural, Relations: res.relations}
@@ -230,7 +242,7 @@ func (v *Vocabulary) declareErasure(schemaText *strings.Builder) {
 	fmt.Fprintf(schemaText, "\n// The personal data in a stream.\nentity %s = {\n  %s: Bool,\n};\n", entity, attrExists)
 	v.declareAction(schemaText, personal.ForgetType)
 	fmt.Fprintf(schemaText, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s}\n};\n",
-		typeUser, typeService, typeAnonymous, entity, commandContext)
+		typeUser, typeService, typeAnonymous, entity, commandContext(commandSchema{}))
 	v.declareModelAction(schemaText, personal.EraseAction, ReadModel{Name: personal.Resource})
 	v.declareModelAction(schemaText, personal.ExportAction, ReadModel{Name: personal.Resource})
 }

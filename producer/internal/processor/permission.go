@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -43,6 +44,8 @@ type AuthorizationRequest struct {
 	Facts func() aggregates.Facts
 	// Backdated reports whether the command specifies its own time.
 	Backdated bool
+	// Body is the command as its handler gets it, so it includes the prepared fields. It must not be modified.
+	Body proto.Message
 }
 
 // Decision is the result of an Authorizer. The zero value denies.
@@ -393,6 +396,7 @@ func (h *commandHandler) callAuthorizer(
 	id := cmd.Stream
 	typ := stream.typ
 	state := stream.State
+	message, _ := body.(proto.Message)
 	facts := func() aggregates.Facts {
 		facts := typ.Facts(id, state)
 		facts.Assigned = typ.Assigned(body)
@@ -409,6 +413,7 @@ func (h *commandHandler) callAuthorizer(
 			Exists:    stream.Version > 0,
 			Facts:     facts,
 			Backdated: !cmd.Time.IsZero(),
+			Body:      message,
 		})
 		return nil
 	})

@@ -67,8 +67,8 @@ func (s *Service) CanSend(caller principal.Principal, command string) bool {
 	return !s.HasPolicies() || s.cfg.Access.Possible(caller, command).Allowed
 }
 
-// CanSendTo reports whether a principal may send a command to an existing stream in the given state. If the command
-// assigns relations, the decision depends on its body, so CanSendTo is then the same as CanSend.
+// CanSendTo reports whether a principal may send a command to an existing stream in the given state, with some
+// body. If the command assigns relations, CanSendTo is the same as CanSend.
 func (s *Service) CanSendTo(
 	caller principal.Principal, command aggregates.Command, tenant string, stream reads.Stream, state any,
 ) bool {
@@ -86,6 +86,7 @@ func (s *Service) CanSendTo(
 			Stream:    stream.ID,
 			Exists:    true,
 			Facts:     func() aggregates.Facts { return stream.Type.Facts(stream.ID, state) },
+			AnyBody:   true,
 		}), nil
 	})
 	return decision.Allowed
@@ -181,7 +182,7 @@ func (s *Service) EnterPublicTenant(
 }
 
 // CheckCommand denies a command that the caller may not send in any state. This is only an early check: the processor
-// later checks the permission against the stream's current state.
+// later checks the permission against the stream's current state and the command's fields.
 func (s *Service) CheckCommand(ctx context.Context, origin reads.Origin, command string) error {
 	if !s.HasPolicies() {
 		return nil
