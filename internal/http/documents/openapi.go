@@ -39,8 +39,9 @@ const apiDescription = "Commands change aggregates, and queries read the results
 	"result is sent as a server-sent event, and again whenever it changes. If the live query fails, an event of " +
 	"the type `problem` contains the reason.\n\n" +
 	"Times are UTC in RFC 3339, and dates are YYYY-MM-DD. A request may have a date in place of any time. The " +
-	"date is that whole day in UTC, and a field of a body gets its start. Names are camelCase. Unknown fields and parameters are " +
-	"errors. Every error is an RFC 9457 problem with a stable `code`. The server continues the trace in the " +
+	"date is that whole day in UTC, and a field of a body gets its start. Names are camelCase. Unknown fields " +
+	"and parameters are errors. " +
+	"Every error is an RFC 9457 problem with a stable `code`. The server continues the trace in the " +
 	"header `traceparent`. An `X-Request-Id` becomes the correlation ID of the command, of its events and of " +
 	"everything that follows from them. `GET /v1/events?correlation=` lists these events."
 
