@@ -251,9 +251,9 @@ document.addEventListener("click", (event) => {
   show(link.href);
 });
 
-// A picker's local time is sent with its time zone.
+// A picker that shows local time is sent with its time zone. The other pickers are labelled as UTC.
 document.addEventListener("submit", (event) => {
-  for (const input of event.target.querySelectorAll("input[type=datetime-local]")) {
+  for (const input of event.target.querySelectorAll("input[data-at]")) {
     if (!input.value) continue;
     const value = input.value + zone(new Date(input.value));
     const sent = Object.assign(document.createElement("input"), { type: "hidden", name: input.name, value });
