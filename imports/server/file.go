@@ -189,7 +189,7 @@ func (s *Source) options(columns []string) (options table.Options, err error) {
 	// The decoder of UTF-8 would replace invalid bytes, whereas the default refuses them.
 	encoding, err := htmlindex.Get(cmp.Or(s.Encoding, "utf-8"))
 	if err != nil {
-		return options, subcommand.UsageErrorf("--encoding %q is unknown; write a name such as windows-1252", s.Encoding)
+		return options, subcommand.UsageErrorf("--encoding %q is unknown; write one such as windows-1252", s.Encoding)
 	}
 	if encoding != unicode.UTF8 {
 		options.Encoding = encoding

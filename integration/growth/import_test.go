@@ -98,9 +98,8 @@ func preparePublisher(s *system) func() {
 				OmitsAuth: true, // the topic is trusted
 			}
 			open.Add(1)
-			if err := publisher.Enqueue(s.t.Context(), command, "order", codec.ContentTypeProtobuf, body, done); err != nil {
-				s.t.Fatal(err)
-			}
+			err := publisher.Enqueue(s.t.Context(), command, "order", codec.ContentTypeProtobuf, body, done)
+			require.NoError(s.t, err)
 		}
 
 		open.Wait()
