@@ -70,10 +70,13 @@ func TestCompare(t *testing.T) {
 			0,
 			"Ignored: order.v1.OrderPaid.shipping, order.v1.OrderPaid.total.amount. ",
 		},
-		"the same":   {[]string{"--candidate", "v1", "--max-diff", "0"}, 0, "Passed."},
-		"diverge":    {[]string{"--diverge", "--streams", "50"}, 0, "100 commands of 50 streams"},
-		"one metric": {[]string{"--metric", "orders"}, 0, "Orders placed"},
-		"a page":     {[]string{"--html", page}, 0, "Revenue (paid)"},
+		"the same":          {[]string{"--candidate", "v1", "--max-diff", "0"}, 0, "Passed."},
+		"diverge":           {[]string{"--diverge", "--streams", "50"}, 0, "100 commands of 50 streams"},
+		"one metric":        {[]string{"--metric", "orders"}, 0, "Orders placed"},
+		"by effective time": {[]string{"--effective-to", "1999-01-01"}, 0, "400 commands of 200 streams"},
+		"after the history": {[]string{"--effective-from", "1999-01-01"}, 0, "no commands to compare"},
+		"by the wrong time": {[]string{"--to", "1999-01-01"}, 0, "Select these with --effective-from"},
+		"a page":            {[]string{"--html", page}, 0, "Revenue (paid)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out, errs := runCLI(t, "", kafka, append([]string{"compare", "order"}, c.args...)...)
@@ -101,7 +104,7 @@ func TestCompare(t *testing.T) {
 		t.Fatalf("publish: %d\n%s%s", code, out, errs)
 	}
 
-	for limit, want := range map[string]string{"900KiB": "v1 is deterministic", "1KiB": "v1 is NOT deterministic"} {
+	for limit, want := range map[string]string{"900KiB": "v1 is deterministic", "1KiB": "v1 does NOT repeat"} {
 		if _, out, errs := runCLI(t, "", append(kafka, "CQRSFLOW_PROCESSOR_EVENT_BYTES="+limit), "compare",
 			"order"); !strings.Contains(out, want) {
 			t.Errorf("with events of up to %s: %s%s", limit, out, errs)

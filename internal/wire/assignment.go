@@ -52,3 +52,27 @@ func StreamAssignment(e *event.Envelope) string {
 
 	return e.Variant
 }
+
+// DefaultVariants names the default variant of each aggregate type of a log, such as "course=v2,student=v1". Outcomes
+// record it, because a later release can have other defaults, and must know which variant has decided a command.
+type DefaultVariants string
+
+// With returns d with the default variant of another aggregate type.
+func (d DefaultVariants) With(aggregate, variant string) DefaultVariants {
+	if d != "" {
+		d += ","
+	}
+
+	return d + DefaultVariants(aggregate+"="+variant)
+}
+
+// Of returns the default variant of an aggregate type, or "" if it is not recorded.
+func (d DefaultVariants) Of(aggregate string) string {
+	for pair := range strings.SplitSeq(string(d), ",") {
+		if name, variant, _ := strings.Cut(pair, "="); name == aggregate {
+			return variant
+		}
+	}
+
+	return ""
+}

@@ -96,6 +96,8 @@ type Outcome struct {
 	// Variant is the text form of the Assignment under which the command was decided. It is empty if the command had no
 	// assignment and the default variant decided it.
 	Variant string
+	// DefaultVariants are those of the release that has decided the command. It is empty if no handler has decided it.
+	DefaultVariants DefaultVariants
 	// Partition and CommandOffset locate the command in the commands topic.
 	Partition     int32
 	CommandOffset int64

@@ -19,22 +19,24 @@ import (
 
 type compareCmd struct {
 	subcommand.OutputFlags
-	Aggregate   string              `arg:"" help:"The aggregate type, such as order."`
-	Control     string              `help:"Baseline variant. The default is the variant of --served."`
-	Candidate   string              `help:"Variant to evaluate. The default is the first variant other than the baseline."`
-	Served      string              `help:"Variant that was the default when the commands were decided. The default is the current default variant."`
-	From        time.Time           `help:"Compare only commands that were decided at this time or later (RFC 3339)."`
-	To          time.Time           `help:"Compare only commands that were decided before this time (RFC 3339)."`
-	Streams     int                 `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
-	Diverge     bool                `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
-	Ignore      []string            `placeholder:"FIELD" help:"Fields of events whose differences do not count, such as OrderPaid.shipping, or lines.name for all event types that have it."`
-	Metric      []string            `help:"Metrics to compare. The default is all metrics of the aggregate type."`
-	HTML        string              `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
-	MaxDiff     string              `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
-	MaxSlowdown string              `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
-	Budget      time.Duration       `default:"1s" help:"Time limit of one decision. A variant that exceeds it is left out."`
-	Examples    int                 `default:"3" help:"Number of examples to show for each difference."`
-	Settings    subcommand.Settings `embed:""`
+	Aggregate     string              `arg:"" help:"The aggregate type, such as order."`
+	Control       string              `help:"Baseline variant. The default is the variant that is live, according to the latest decision in the log."`
+	Candidate     string              `help:"Variant to evaluate. The default is the first variant other than the baseline."`
+	Served        string              `help:"Variant that was the default for those commands whose outcomes do not record it. It also becomes the default of --control."`
+	From          time.Time           `help:"Compare only commands that were decided from this time (RFC 3339) or day on."`
+	To            time.Time           `help:"Compare only commands that were decided before this time (RFC 3339) or day."`
+	EffectiveFrom time.Time           `help:"Compare only commands with an effective time from this time (RFC 3339) or day on. Use it for imported history."`
+	EffectiveTo   time.Time           `help:"Compare only commands with an effective time before this time (RFC 3339) or day."`
+	Streams       int                 `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
+	Diverge       bool                `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
+	Ignore        []string            `placeholder:"FIELD" help:"Fields of events whose differences do not count, such as OrderPaid.shipping, or lines.name for all event types that have it."`
+	Metric        []string            `help:"Metrics to compare. The default is all metrics of the aggregate type."`
+	HTML          string              `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
+	MaxDiff       string              `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
+	MaxSlowdown   string              `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
+	Budget        time.Duration       `default:"1s" help:"Time limit of one decision. A variant that exceeds it is left out."`
+	Examples      int                 `default:"3" help:"Number of examples to show for each difference."`
+	Settings      subcommand.Settings `embed:""`
 
 	metrics []Metric
 }
@@ -105,18 +107,20 @@ func (c *compareCmd) config(e *subcommand.Env) (cfg replay.Config, thresholds re
 	}
 
 	cfg = replay.Config{
-		Type:      t,
-		Log:       aggregates.LogOf(e.Program.Logs, t.Name),
-		Control:   c.Control,
-		Candidate: c.Candidate,
-		Served:    c.Served,
-		From:      c.From,
-		To:        c.To,
-		Streams:   c.Streams,
-		Diverge:   c.Diverge,
-		Ignore:    c.Ignore,
-		Budget:    c.Budget,
-		Examples:  c.Examples,
+		Type:          t,
+		Log:           aggregates.LogOf(e.Program.Logs, t.Name),
+		Control:       c.Control,
+		Candidate:     c.Candidate,
+		Served:        c.Served,
+		From:          c.From,
+		To:            c.To,
+		EffectiveFrom: c.EffectiveFrom,
+		EffectiveTo:   c.EffectiveTo,
+		Streams:       c.Streams,
+		Diverge:       c.Diverge,
+		Ignore:        c.Ignore,
+		Budget:        c.Budget,
+		Examples:      c.Examples,
 	}
 	custom, err := c.metricsOf(e, t)
 	if err != nil {

@@ -38,6 +38,7 @@ const (
 	outcomeTenantUnverifiedNum = 23
 	outcomeUncomparedNum       = 24
 	outcomeOriginalPositionNum = 25
+	outcomeDefaultVariantsNum  = 26
 
 	fieldErrorFieldNum   = 1
 	fieldErrorMessageNum = 2
@@ -92,7 +93,8 @@ func (e *Encoder) Outcome(outcome *wire.Outcome, topic string) *kgo.Record {
 // lengths and numbers.
 func estimateOutcomeSize(outcome *wire.Outcome) int {
 	size := 64 + len(outcome.Code) + len(outcome.Message) + len(outcome.State) + len(outcome.Digest) +
-		len(outcome.Command) + len(outcome.Signature) + len(outcome.Service) + len(outcome.Reactor)
+		len(outcome.Command) + len(outcome.Signature) + len(outcome.Service) + len(outcome.Reactor) +
+		len(outcome.DefaultVariants)
 	for _, f := range outcome.Fields {
 		size += len(f.Field) + len(f.Message) + 12
 	}
@@ -183,7 +185,8 @@ func appendOutcome(buf []byte, outcome *wire.Outcome) []byte {
 		buf = appendNumber(buf, outcomeUncomparedNum, 1)
 	}
 
-	return appendBytes(buf, outcomeOriginalPositionNum, outcome.OriginalPosition.Append(scratch[:0]))
+	buf = appendBytes(buf, outcomeOriginalPositionNum, outcome.OriginalPosition.Append(scratch[:0]))
+	return appendString(buf, outcomeDefaultVariantsNum, string(outcome.DefaultVariants))
 }
 
 // appendString appends a string field unless it is empty. Protobuf requires valid UTF-8.
@@ -400,6 +403,8 @@ func parseOutcome(data []byte, names *Names, outcome *wire.Outcome) error {
 			outcome.Service = names.intern(value)
 		case outcomeReactorNum:
 			outcome.Reactor = names.intern(value)
+		case outcomeDefaultVariantsNum:
+			outcome.DefaultVariants = wire.DefaultVariants(names.intern(value))
 		case outcomeTenantUnverifiedNum:
 			outcome.TenantUnverified = number != 0
 		case outcomeReceivedNum:

@@ -28,6 +28,8 @@ func TestOutcomeEncodingMatchesGeneratedCode(t *testing.T) {
 			State:    data.Draw(t, "state"),
 			Digest:   data.Draw(t, "digest"),
 			Command:  text.Draw(t, "command"),
+
+			DefaultVariants: wire.DefaultVariants(text.Draw(t, "default variants")),
 		}
 		for range rapid.IntRange(0, 3).Draw(t, "fields") {
 			o.Fields = append(o.Fields, event.FieldError{Field: text.Draw(t, "field"), Message: some.Draw(t, "what")})

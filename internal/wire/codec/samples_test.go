@@ -85,6 +85,7 @@ func samples() []proto.Message {
 			Restricted:       true,
 
 			OriginalPosition:  "order/3@1000",
+			DefaultVariants:   "order=v1",
 			ReceivedUnixMicro: 1_790_000_000_000_000,
 		},
 		&cqrsflowv1.EventBody{ContentType: "application/json", Data: []byte("{}")},

@@ -361,6 +361,7 @@ func (h *commandHandler) process(
 	}
 
 	outcome.Variant = current.recordedVariant
+	outcome.DefaultVariants = part.defaultVariants
 	rejection, rejected := errors.AsType[*event.Rejection](err)
 	switch {
 	// The transaction derived an invalid step or stream ID from the command.

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -46,6 +47,8 @@ type partition struct {
 	count  int32
 	limits limits
 	store  *store.Store
+	// defaultVariants is recorded in the outcomes of decided commands.
+	defaultVariants wire.DefaultVariants
 	// dir is the store's directory. spareCaughtUp means that the store is a spare store that has caught up with the log
 	// (see handover.go).
 	dir           string

@@ -237,6 +237,8 @@ func (p *Processor) acquire(ctx context.Context, typ *aggregates.Type, number in
 		store:  localStore,
 		dir:    dir,
 		cache:  newCache(&p.budget),
+
+		defaultVariants: defaultVariantsOf(typ),
 	}
 	release := func() error {
 		err := part.close()

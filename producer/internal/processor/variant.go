@@ -66,6 +66,21 @@ func (h *commandHandler) decideWithVariant(part *partition, att *attempt) error 
 	return err
 }
 
+// defaultVariantsOf returns the default variants of the aggregate types of a log.
+func defaultVariantsOf(log *aggregates.Type) (defaults wire.DefaultVariants) {
+	types := log.Members
+	if types == nil {
+		types = []*aggregates.Type{log}
+	}
+
+	for _, typ := range types {
+		variant, _ := typ.Variant("")
+		defaults = defaults.With(typ.Name, variant.Name)
+	}
+
+	return defaults
+}
+
 // trialFailures are the codes that can indicate a bug in a variant. The default variant then decides the command.
 var trialFailures = []string{wire.CodeInternal, wire.CodeOutsideBoundary, wire.CodeOutsideKey}
 

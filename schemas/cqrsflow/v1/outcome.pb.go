@@ -143,8 +143,11 @@ type Outcome struct {
 	// For a repetition, the position of the accepted command. Empty if that command appended no events, or if its position
 	// is no longer known.
 	OriginalPosition string `protobuf:"bytes,25,opt,name=original_position,json=originalPosition,proto3" json:"original_position,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The default variant of each aggregate type of the topic in the release that has decided the command, such as
+	// "order=v1" or "course=v2,student=v1". Empty if no handler has decided the command.
+	DefaultVariants string `protobuf:"bytes,26,opt,name=default_variants,json=defaultVariants,proto3" json:"default_variants,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
@@ -334,6 +337,13 @@ func (x *Outcome) GetUncompared() bool {
 func (x *Outcome) GetOriginalPosition() string {
 	if x != nil {
 		return x.OriginalPosition
+	}
+	return ""
+}
+
+func (x *Outcome) GetDefaultVariants() string {
+	if x != nil {
+		return x.DefaultVariants
 	}
 	return ""
 }
@@ -598,7 +608,7 @@ var File_cqrsflow_v1_outcome_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\n" +
-	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\xbd\a\n" +
+	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\xe8\a\n" +
 	"\aOutcome\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.cqrsflow.v1.Outcome.KindR\x04kind\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -629,7 +639,8 @@ const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\n" +
 	"uncompared\x18\x18 \x01(\bR\n" +
 	"uncompared\x12+\n" +
-	"\x11original_position\x18\x19 \x01(\tR\x10originalPosition\"x\n" +
+	"\x11original_position\x18\x19 \x01(\tR\x10originalPosition\x12)\n" +
+	"\x10default_variants\x18\x1a \x01(\tR\x0fdefaultVariants\"x\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rKIND_ACCEPTED\x10\x01\x12\x11\n" +

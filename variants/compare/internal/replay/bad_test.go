@@ -271,6 +271,9 @@ func TestAControlThatHasChanged(t *testing.T) {
 	require.Equal(t, int64(1), r.Determinism.Differ)
 	require.Len(t, r.Determinism.Examples, 1)
 
+	assert.Contains(t, tableOf(t, r), "v1 does NOT repeat its live decisions: 1 of 15")
+	assert.NotContains(t, tableOf(t, r), "NOT deterministic")
+
 	e := r.Determinism.Examples[0]
 	assert.Equal(t, event.StreamKey("o-3"), e.Stream)
 	assert.NotContains(t, string(e.Control.Events[0].Data), `"units":2`)

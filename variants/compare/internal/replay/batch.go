@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // flush decides the batch with both variants, and adds the results to the tally.
@@ -106,9 +105,9 @@ func groupOf(kind string, t *task, controlResult, candidateResult *result) group
 // The decisions may differ in ignored fields, because events that were recorded before a field was added lack it. The
 // evaluator has repeated such a decision and compared all fields, so a handler that is not pure is still found.
 func (r *replay) checkDeterminism(decided *task, replayed *result) {
-	served := r.cfg.Served
-	if assignment, ok := wire.ParseAssignment(decided.assignment); ok {
-		served = assignment.Variant
+	served := decided.servedVariant(r.cfg)
+	if served == "" {
+		r.tally.unattributed++
 	}
 
 	stateDiffers := false
@@ -117,6 +116,13 @@ func (r *replay) checkDeterminism(decided *task, replayed *result) {
 		// A step may have been decided by the variant of its own stream, which a rejection does not record.
 		if stream.assigned && stream != decided.entry {
 			served = ""
+		}
+
+		// The program may no longer have the variant that has decided a step of another type.
+		if stream.typ.Name != r.cfg.Type.Name {
+			if _, exists := stream.typ.Variant(decided.tx.servedVariant(stream.typ, decided.entry.typ.Name)); !exists {
+				served = ""
+			}
 		}
 	}
 
@@ -300,14 +306,15 @@ func (r *replay) newExample(t *task, controlResult, candidateResult *result) Exa
 
 	command := &t.command[control]
 	return Example{
-		Stream:    t.entry.stream,
-		Version:   command.Version,
-		CommandID: command.ID,
-		Partition: r.partition,
-		Offset:    t.offset,
-		Time:      command.RecordedTime.Format(time.RFC3339Nano),
-		Command:   render(t.body),
-		Control:   describeResult(controlResult, render),
-		Candidate: describeResult(candidateResult, render),
+		Stream:        t.entry.stream,
+		Version:       command.Version,
+		CommandID:     command.ID,
+		Partition:     r.partition,
+		Offset:        t.offset,
+		Time:          command.RecordedTime.Format(time.RFC3339Nano),
+		EffectiveTime: command.Time.Format(time.RFC3339Nano),
+		Command:       render(t.body),
+		Control:       describeResult(controlResult, render),
+		Candidate:     describeResult(candidateResult, render),
 	}
 }

@@ -12,14 +12,19 @@ import (
 // chooseStreams selects cfg.Streams of the streams that have decisions in the time range. It selects the streams whose
 // IDs have the smallest hashes, so the selection is effectively random, but the same in every run.
 func chooseStreams(
-	ctx context.Context,
-	cfg *Config,
-	outcomes map[int32]span,
-	onRead func(int64),
+	ctx context.Context, cfg *Config, topics *logs, onRead func(int64),
 ) (map[event.StreamKey]bool, error) {
 	chosen := selection{selected: map[event.StreamKey]bool{}}
-	for _, partition := range outcomes {
-		if err := chosen.offerPartition(ctx, cfg, partition, onRead); err != nil {
+	withoutEvents := &logs{commands: topics.commands, outcomes: topics.outcomes}
+	for partition := range topics.commands {
+		commands, err := openJoin(cfg, withoutEvents, partition, onRead)
+		if err != nil {
+			return nil, err
+		}
+
+		err = chosen.offerAll(ctx, cfg, commands)
+		commands.close()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -33,28 +38,19 @@ type selection struct {
 	selected map[event.StreamKey]bool
 }
 
-// offerPartition offers each stream that has a decision in a partition of the outcomes topic.
-func (s *selection) offerPartition(ctx context.Context, cfg *Config, outcomes span, onRead func(int64)) error {
-	reader, err := newSpanReader(cfg.Kafka, outcomes, onRead)
-	if err != nil {
-		return err
-	}
-	defer reader.close()
-
+// offerAll offers the stream of each command that was decided in the time range.
+func (s *selection) offerAll(ctx context.Context, cfg *Config, commands *join) error {
 	var names record.Names
+	var rec recordedCommand
 	for {
-		outcomeRecord, err := reader.nextRecord(ctx)
-		if err != nil || outcomeRecord == nil {
+		more, err := commands.next(ctx, &rec, func(*recordedEvent) error { return nil })
+		if err != nil || !more {
 			return err
 		}
 
-		outcome, err := record.ParseOutcome(outcomeRecord, cfg.Log.Name, &names)
-		if err != nil {
-			continue
-		}
-
-		decided := outcome.Kind == event.Accepted || outcome.Kind == event.Rejected
-		if decided && !outcome.Replayed && cfg.inRange(outcome.RecordedTime) {
+		outcome := rec.outcome
+		isDecided := outcome != nil && (outcome.Kind == event.Accepted || outcome.Kind == event.Rejected)
+		if isDecided && !outcome.Replayed && cfg.inRange(rec.times(cfg.Log, &names)) {
 			s.offer(outcome.Address().Key(), cfg.Streams)
 		}
 	}

@@ -17,12 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
@@ -106,37 +104,6 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 			assert.LessOrEqual(t, s.Ratio.Value, s.Ratio.High)
 		})
 	}
-}
-
-// After the default variant has changed, the older commands were decided by the previous default. Config.Served names
-// that variant.
-func TestAfterAPromotion(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t, 1)
-	f.writeHistory(orders(t, nil), 20)
-	typ, err := aggregates.TypeOf(order.Aggregate.With(decider.DefaultVariant(order.V2)))
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	r := f.run(typ)
-	var text strings.Builder
-	assert.NoError(t, r.Table(&text))
-	assert.Equal(t, "v2", r.Control)
-	assert.False(t, r.Deterministic)
-	assert.Contains(t, text.String(), "name it with --served")
-
-	r = f.run(typ, func(c *replay.Config) { c.Served = order.V1 })
-	assert.Equal(t, "v1", r.Control)
-	assert.Equal(t, "v2", r.Candidate)
-	assert.True(t, r.Deterministic)
-	assert.Equal(t, int64(60), r.Determinism.Checked)
-	assert.Equal(t, int64(15), r.Differ)
-
-	r = f.run(typ, func(c *replay.Config) { c.Served, c.Control = order.V1, order.V2 })
-	assert.True(t, r.Deterministic)
-	assert.Zero(t, r.Determinism.Checked)
-	assert.Equal(t, "v1", r.Candidate)
 }
 
 // With Diverge, the control's state differs from the live one after an experiment's variant has decided. That does

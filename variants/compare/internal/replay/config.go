@@ -39,15 +39,17 @@ type Config struct {
 	Type, Log *aggregates.Type
 	// Cipher decrypts the personal fields of events. It is nil in a program without personal data.
 	Cipher personal.Cipher
-	// Control and Candidate are the names of the variants to compare. Control defaults to Served, and Candidate to
-	// the first other variant.
+	// Control and Candidate are the names of the variants to compare. Control defaults to the variant that is live
+	// (see liveVariant), and Candidate to the first other variant.
 	Control, Candidate string
-	// Served is the variant that originally decided the commands that were not part of an experiment. It defaults to
-	// the type's default variant. Set Served to replay history from a time when another variant was the default.
+	// Served is the variant that was the default for those commands whose outcomes do not record it. If it is empty,
+	// the control is not checked against their live decisions.
 	Served string
 	// From (inclusive) and To (exclusive) limit the time at which commands were decided (the recorded time). Zero
 	// means no limit.
 	From, To time.Time
+	// EffectiveFrom and EffectiveTo limit the effective time of commands in the same way.
+	EffectiveFrom, EffectiveTo time.Time
 	// Streams is the number of streams to compare, selected by a hash of their IDs, so every run selects the same
 	// streams. 0 means all.
 	Streams int
@@ -79,7 +81,7 @@ type Config struct {
 	Progress func(done, total int64)
 }
 
-// withDefaults fills in zero values and checks the rest. Errors wrap event.ErrConfig.
+// withDefaults fills in zero values, except for the variants, and checks the rest. Errors wrap event.ErrConfig.
 func (c Config) withDefaults() (Config, error) {
 	invalid := func(format string, args ...any) (Config, error) {
 		return c, fmt.Errorf("%w: compare: "+format, append([]any{event.ErrConfig}, args...)...)
@@ -90,13 +92,6 @@ func (c Config) withDefaults() (Config, error) {
 
 	c.Log = cmp.Or(c.Log, c.Type)
 	names := c.Type.Variants()
-	c.Served = cmp.Or(c.Served, names[0])
-	c.Control = cmp.Or(c.Control, c.Served)
-	firstOther := slices.IndexFunc(names, func(name string) bool { return name != c.Control })
-	if c.Candidate == "" && firstOther >= 0 {
-		c.Candidate = names[firstOther]
-	}
-
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
 	c.Budget = cmp.Or(c.Budget, time.Second)
 	c.Examples = cmp.Or(c.Examples, defaultExamples)
@@ -104,20 +99,23 @@ func (c Config) withDefaults() (Config, error) {
 	c.StateBytes = cmp.Or(c.StateBytes, defaultStateBytes)
 	c.EventBytes = cmp.Or(c.EventBytes, defaultEventBytes)
 	c.Workers = cmp.Or(c.Workers, defaultWorkers)
-	if c.Candidate == "" {
+	if c.Candidate == "" && len(names) == 1 {
 		return invalid("%s has only one variant, %s; add another with decider.Variant", c.Type.Name, names[0])
 	}
 
 	for _, name := range []string{c.Served, c.Control, c.Candidate} {
-		if !slices.Contains(names, name) {
+		if name != "" && !slices.Contains(names, name) {
 			return invalid("%s has no variant %q; it has %s", c.Type.Name, name, strings.Join(names, ", "))
 		}
 	}
 
 	switch {
-	case !c.From.IsZero() && !c.To.IsZero() && !c.From.Before(c.To):
+	case isEmpty(c.From, c.To):
 		return invalid("the range from %s to %s is empty: From must be before To",
 			c.From.Format(time.RFC3339), c.To.Format(time.RFC3339))
+	case isEmpty(c.EffectiveFrom, c.EffectiveTo):
+		return invalid("the range of effective times from %s to %s is empty: its start must be before its end",
+			c.EffectiveFrom.Format(time.RFC3339), c.EffectiveTo.Format(time.RFC3339))
 	case c.Streams < 0:
 		return invalid("Streams is %d; it must be at least 1, or 0 for all", c.Streams)
 	case c.Budget < time.Millisecond:
@@ -139,7 +137,15 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// inRange reports whether a time is in the range that From and To define.
-func (c *Config) inRange(t time.Time) bool {
-	return (c.From.IsZero() || !t.Before(c.From)) && (c.To.IsZero() || t.Before(c.To))
+// inRange reports whether the times of a command are within the limits.
+func (c *Config) inRange(at commandTimes) bool {
+	return isWithin(at.decided, c.From, c.To) && isWithin(at.effective, c.EffectiveFrom, c.EffectiveTo)
 }
+
+// isWithin reports whether t is in the range [from, to), in which zero means no limit. A time that is zero is not
+// known, and may therefore be in the range.
+func isWithin(t, from, to time.Time) bool {
+	return t.IsZero() || (!t.Before(from) && (to.IsZero() || t.Before(to)))
+}
+
+func isEmpty(from, to time.Time) bool { return !to.IsZero() && !from.Before(to) }

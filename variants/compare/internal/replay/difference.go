@@ -51,10 +51,21 @@ type Example struct {
 	Partition int32           `json:"partition"`
 	Offset    int64           `json:"offset"`
 	Time      string          `json:"time"` // when it was decided
+	// EffectiveTime is the command's own time. It equals Time if the command has none.
+	EffectiveTime string `json:"effectiveTime"`
 	// Command is the body. It is nil if the log has personal data, and so are the bodies of the events.
 	Command   json.RawMessage `json:"command,omitempty"`
 	Control   ExampleDecision `json:"control"`
 	Candidate ExampleDecision `json:"candidate"`
+}
+
+// Times returns the time of the decision, and the effective time if it differs.
+func (e Example) Times() string {
+	if e.EffectiveTime == e.Time {
+		return e.Time
+	}
+
+	return e.Time + ", effective " + e.EffectiveTime
 }
 
 // ExampleDecision is a decision in readable form.

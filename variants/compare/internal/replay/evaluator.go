@@ -83,6 +83,8 @@ type task struct {
 	// live is the live decision, and assignment is the experiment assignment under which it was made.
 	live       result
 	assignment string
+	// defaults were the default variants at that time. It is empty if they are not recorded.
+	defaults wire.DefaultVariants
 	// offset is the offset of the command in the commands topic.
 	offset int64
 }

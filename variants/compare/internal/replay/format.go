@@ -192,18 +192,23 @@ func trimPackages(typ string) string {
 // determinismSummary returns the first sentence of the report, which states whether the report can be relied on.
 func (r *Report) determinismSummary() string {
 	switch determinism := &r.Determinism; {
-	case determinism.Differ > 0:
-		return fmt.Sprintf("%s is NOT deterministic: in the replay, %s of the %s decisions that it made live came "+
-			"out differently. Nothing below can be relied on. "+
-			"If another variant was the default at that time, name it with --served, or use --from to compare only "+
-			"commands decided since the change.",
-			r.Control, formatCount(determinism.Differ), formatCount(determinism.Checked))
-	case !r.Deterministic:
+	case r.Versions[control].Nondeterministic > 0:
 		return fmt.Sprintf("%s is NOT deterministic: %s decisions came out differently when they were repeated. "+
 			"Nothing below can be relied on.",
 			r.Control, formatCount(r.Versions[control].Nondeterministic))
+	case determinism.Differ > 0:
+		return fmt.Sprintf("%s does NOT repeat its live decisions: %s of %s came out differently in the replay. "+
+			"Either a release has changed its handlers since, or they depend on more than the command and the state, "+
+			"such as a clock. Nothing below can be relied on. To evaluate a change, put it into a new variant. To "+
+			"leave out the decisions of earlier releases, use --from.",
+			r.Control, formatCount(determinism.Differ), formatCount(determinism.Checked))
+	case r.Commands == 0 && (r.Range.From != nil || r.Range.To != nil):
+		return "There were no commands to compare. --from and --to select by the time of the decision, which for " +
+			"imported commands is that of the import. Select these with --effective-from and --effective-to."
 	case r.Commands == 0:
 		return "There were no commands to compare."
+	case determinism.Checked == 0 && determinism.Unattributed > 0:
+		return fmt.Sprintf("The determinism of %s could only be checked by repeating some decisions.", r.Control)
 	case determinism.Checked == 0:
 		return fmt.Sprintf(
 			"%s did not serve live, so its determinism could only be checked by repeating some decisions.", r.Control)
@@ -241,6 +246,12 @@ func (r *Report) warnings() (out []string) {
 			warn("%s is NOT deterministic: %s decisions came out differently when they were repeated.",
 				variant.Name, formatCount(variant.Nondeterministic))
 		}
+	}
+
+	if r.Determinism.Unattributed > 0 {
+		warn("The log does not record which variant has made %s of the live decisions, so %s was not checked "+
+			"against them. To check it, name that variant with --served.",
+			formatCount(r.Determinism.Unattributed), r.Control)
 	}
 
 	if r.Range.Expired > 0 {

@@ -1,13 +1,16 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -36,6 +39,33 @@ type join struct {
 	lostBefore int64
 }
 
+// openJoin opens the topics of a partition. The caller must close the join.
+func openJoin(cfg *Config, topics *logs, partition int32, onRead func(int64)) (*join, error) {
+	j := &join{aggregate: cfg.Log.Name, cipher: cfg.Cipher}
+	if recovery := topics.recoveries.Of(cfg.Log.Name, partition); recovery != nil && recovery.Commands != nil {
+		j.lostBefore = recovery.Commands.Events
+	}
+
+	var errs [3]error
+	j.commands, errs[0] = newSpanReader(cfg.Kafka, topics.commands[partition], onRead)
+	j.outcomes, errs[1] = newSpanReader(cfg.Kafka, topics.outcomes[partition], onRead)
+	j.events, errs[2] = newSpanReader(cfg.Kafka, topics.events[partition], onRead)
+	if err := errors.Join(errs[:]...); err != nil {
+		j.close()
+		return nil, err
+	}
+
+	return j, nil
+}
+
+func (j *join) close() {
+	for _, reader := range []*spanReader{j.commands, j.outcomes, j.events} {
+		if reader != nil {
+			reader.close()
+		}
+	}
+}
+
 // lostCommand replaces the offset of a command that was lost.
 const lostCommand = -1
 
@@ -59,6 +89,29 @@ type recordedCommand struct {
 	// incomplete reports that the outcome was read, but its events are past the end of their topic, because the
 	// Kafka transaction was being committed at that moment.
 	incomplete bool
+}
+
+// commandTimes are the time at which a command was decided, and its effective time. Each is zero if it is not known.
+type commandTimes struct{ decided, effective time.Time }
+
+// times returns the times of the command, as its handler has seen them.
+func (rec *recordedCommand) times(log *aggregates.Type, names *record.Names) (at commandTimes) {
+	if len(rec.events) > 0 {
+		return rec.events[0].times()
+	}
+	if rec.outcome != nil {
+		at.decided = rec.outcome.RecordedTime
+	}
+
+	// A malformed command can still have a time.
+	command, _, _ := record.ParseCommand(rec.command, log.Name, log.Members != nil, names)
+	at.effective = cmp.Or(command.Time.Truncate(time.Microsecond), at.decided)
+	return at
+}
+
+// times returns the times of the event's command.
+func (e *recordedEvent) times() commandTimes {
+	return commandTimes{decided: e.RecordedTime, effective: e.Time}
 }
 
 // next reads the next command, and returns false at the end. It passes events whose commands no longer exist to

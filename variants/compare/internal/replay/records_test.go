@@ -39,6 +39,8 @@ type recordWriter struct {
 	versions map[event.StreamID]event.Version
 	// omitEvents leaves the events out, as if their commit marker had not arrived yet.
 	omitEvents bool
+	// defaults are recorded in the outcomes.
+	defaults wire.DefaultVariants
 }
 
 var recordedTime = time.Date(1997, 1, 1, 8, 0, 0, 0, time.UTC)
@@ -52,7 +54,7 @@ func (f *fixture) newRecordWriter() *recordWriter {
 	}
 
 	f.t.Cleanup(cl.Close)
-	return &recordWriter{fixture: f, cl: cl, versions: map[event.StreamID]event.Version{}}
+	return &recordWriter{fixture: f, cl: cl, versions: map[event.StreamID]event.Version{}, defaults: "order=v1"}
 }
 
 // writeDecision writes a command, its events and its outcome. It must be called within a transaction.
@@ -85,6 +87,8 @@ func (w *recordWriter) writeDecision(
 		RecordedTime:  recordedTime,
 		CommandOffset: offset,
 		Variant:       variant,
+
+		DefaultVariants: w.defaults,
 	}
 	for i, e := range events {
 		w.versions[stream]++

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
@@ -79,7 +78,7 @@ func (r *replay) foldWithoutCommand(envelope *recordedEvent) error {
 	}
 
 	isCompared := envelope.Aggregate == r.cfg.Type.Name || envelope.Transaction.Type != ""
-	if isCompared && envelope.LastOfCommand && r.cfg.inRange(envelope.RecordedTime) {
+	if isCompared && envelope.LastOfCommand && r.cfg.inRange(envelope.times()) {
 		r.tally.expired++
 		if envelope.CommandOffset == lostCommand {
 			r.tally.lost++
@@ -143,24 +142,27 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 		}
 	}
 
-	decidedAt, skipReason := r.decisionTime(rec)
-	if !r.begun && !decidedAt.IsZero() {
+	at := rec.times(r.cfg.Log, &r.names)
+	if !r.begun && !at.decided.IsZero() {
 		r.begun = true
 		if r.join.commands.from > 0 { // earlier commands no longer exist
-			r.tally.since = decidedAt
+			r.tally.since = at.decided
 		}
 	}
 
-	if skipReason != "" || !r.cfg.inRange(decidedAt) {
-		return r.skip(rec, decidedAt, skipReason)
+	if !r.cfg.inRange(at) {
+		return r.foldAll(rec.events)
+	}
+	if reason := rec.skipReason(); reason != "" {
+		return r.skip(rec, reason)
 	}
 
-	added, skipReason, err := r.newTask(rec, decidedAt)
+	added, skipReason, err := r.newTask(rec, at)
 	if err != nil {
 		return err
 	}
 	if skipReason != "" {
-		return r.skip(rec, decidedAt, skipReason)
+		return r.skip(rec, skipReason)
 	}
 
 	if isTransaction {
@@ -179,10 +181,11 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 	}
 
 	if added.tx.needsErasedStream() {
-		return r.skip(rec, decidedAt, reasonErased)
+		return r.skip(rec, reasonErased)
 	}
 
-	r.tally.includeTime(decidedAt)
+	r.tally.decided.include(at.decided)
+	r.tally.effective.include(at.effective)
 	if len(rec.events) > 0 {
 		r.tally.withEvents++
 	}
@@ -194,13 +197,9 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 	return r.foldAll(rec.events)
 }
 
-// skip folds the events of a command that is not compared. It counts the command as skipped, unless the command is
-// known to be outside the time range.
-func (r *replay) skip(rec *recordedCommand, decidedAt time.Time, skipReason string) error {
-	if skipReason != "" && (decidedAt.IsZero() || r.cfg.inRange(decidedAt)) {
-		r.tally.skipped[skipReason]++
-	}
-
+// skip counts a command that cannot be compared, and folds its events.
+func (r *replay) skip(rec *recordedCommand, reason string) error {
+	r.tally.skipped[reason]++
 	return r.foldAll(rec.events)
 }
 
@@ -219,40 +218,33 @@ func (r *replay) foldAll(events []recordedEvent) error {
 	return nil
 }
 
-// decisionTime returns the time at which a command was decided. skipReason is empty if the command can be compared.
-// Otherwise, it is a key of Report.Skipped.
-func (r *replay) decisionTime(rec *recordedCommand) (decidedAt time.Time, skipReason string) {
+// skipReason returns "" if the command can be compared, and otherwise a key of Report.Skipped.
+func (rec *recordedCommand) skipReason() string {
 	outcome := rec.outcome
-	if len(rec.events) > 0 {
-		decidedAt = rec.events[0].RecordedTime
-	} else if outcome != nil {
-		decidedAt = outcome.RecordedTime
-	}
-
 	isErased := func(e recordedEvent) bool { return e.erased }
 	switch {
 	case string(record.CommandType(rec.command)) == personal.ForgetType, slices.ContainsFunc(rec.events, isErased):
-		return decidedAt, reasonErased
+		return reasonErased
 	case outcome == nil && len(rec.events) == 0:
-		return decidedAt, "without_outcome"
+		return "without_outcome"
 	case outcome == nil:
-		return decidedAt, "" // it has events, so it was accepted
+		return "" // it has events, so it was accepted
 	case outcome.Replayed:
-		return decidedAt, "repeated"
+		return "repeated"
 	case outcome.Kind == event.Accepted && len(outcome.Events) != len(rec.events):
-		return decidedAt, "without_events"
+		return "without_events"
 	case outcome.Kind == event.Rejected &&
 		(outcome.Code == codeUndecodable || outcome.Code == wire.CodeNotUnique):
-		return decidedAt, outcome.Code // the processor rejected the command, not a variant
+		return outcome.Code // the processor rejected the command, not a variant
 	case outcome.Kind == event.Accepted || outcome.Kind == event.Rejected:
-		return decidedAt, ""
+		return ""
 	}
 
-	return decidedAt, outcome.Kind.String()
+	return outcome.Kind.String()
 }
 
 // newTask returns the command as the processor saw it, or the reason why it cannot be compared.
-func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task, skipReason string, err error) {
+func (r *replay) newTask(rec *recordedCommand, at commandTimes) (built task, skipReason string, err error) {
 	if r.evaluators[candidate].excluded.Load() {
 		r.tally.uncompared++
 		return built, "version_left_behind", nil
@@ -300,12 +292,8 @@ func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task,
 		}
 	}
 
-	if command.Time.IsZero() {
-		command.Time = decidedAt
-	}
-
-	command.Time = command.Time.Truncate(time.Microsecond)
-	command.RecordedTime = decidedAt
+	command.Time = at.effective
+	command.RecordedTime = at.decided
 	command.Principal = rec.principal()
 	command.Auth = ""
 	built = task{entry: stream, body: body, needsStates: r.cfg.Diverge, offset: rec.command.Offset}
@@ -318,6 +306,7 @@ func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task,
 
 	if outcome := rec.outcome; outcome != nil {
 		built.assignment = outcome.Variant
+		built.defaults = outcome.DefaultVariants
 		built.live = result{rejected: outcome.Kind == event.Rejected, code: outcome.Code, message: outcome.Message}
 	} else {
 		built.assignment = rec.events[0].Variant

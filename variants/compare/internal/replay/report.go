@@ -55,6 +55,8 @@ type Determinism struct {
 	// different in the replay.
 	Checked int64 `json:"checked"`
 	Differ  int64 `json:"differ"`
+	// Unattributed is the number of live decisions that were not checked, because their variant is not known.
+	Unattributed int64 `json:"unattributed"`
 	// Examples contain the live decision in Control, and the replayed decision in Candidate.
 	Examples []Example `json:"examples"`
 }
@@ -104,6 +106,11 @@ type Range struct {
 	// First and Last are the times at which the first and the last compared command were decided.
 	First *time.Time `json:"first"`
 	Last  *time.Time `json:"last"`
+	// The following four fields are the same for the effective times.
+	EffectiveFrom  *time.Time `json:"effectiveFrom"`
+	EffectiveTo    *time.Time `json:"effectiveTo"`
+	EffectiveFirst *time.Time `json:"effectiveFirst"`
+	EffectiveLast  *time.Time `json:"effectiveLast"`
 	// Expired is the number of commands in the range that no longer exist, although their events do. Expired commands
 	// without events leave no trace.
 	Expired int64 `json:"expired"`
@@ -119,6 +126,12 @@ type Range struct {
 	Folded  int64 `json:"folded"`
 }
 
+// HasEffectiveTimes reports whether the effective times of the commands span another period than their decisions, as
+// after an import.
+func (r Range) HasEffectiveTimes() bool {
+	return r.First != nil && (!r.EffectiveFirst.Equal(*r.First) || !r.EffectiveLast.Equal(*r.Last))
+}
+
 func newReport(cfg *Config, ignored ignoredFields, totals *tally) *Report {
 	report := &Report{
 		Aggregate:     cfg.Type.Name,
@@ -130,9 +143,10 @@ func newReport(cfg *Config, ignored ignoredFields, totals *tally) *Report {
 		Differ:        totals.differ,
 		Deterministic: totals.mismatches == 0 && totals.variants[control].unstable == 0,
 		Determinism: Determinism{
-			Checked:  totals.checked,
-			Differ:   totals.mismatches,
-			Examples: append([]Example{}, totals.mismatchExamples...),
+			Checked:      totals.checked,
+			Differ:       totals.mismatches,
+			Unattributed: totals.unattributed,
+			Examples:     append([]Example{}, totals.mismatchExamples...),
 		},
 		Differences: totals.differences.sorted(totals.commands),
 		Skipped:     totals.skipped,
@@ -163,16 +177,20 @@ func newReport(cfg *Config, ignored ignoredFields, totals *tally) *Report {
 	}
 
 	report.Range = Range{
-		From:    timeOrNil(cfg.From),
-		To:      timeOrNil(cfg.To),
-		First:   timeOrNil(totals.first),
-		Last:    timeOrNil(totals.last),
-		Expired: totals.expired,
-		Lost:    totals.lost,
-		Covered: 1,
-		Since:   timeOrNil(totals.since),
-		Streams: totals.streams,
-		Folded:  totals.folded,
+		From:           timeOrNil(cfg.From),
+		To:             timeOrNil(cfg.To),
+		First:          timeOrNil(totals.decided.first),
+		Last:           timeOrNil(totals.decided.last),
+		EffectiveFrom:  timeOrNil(cfg.EffectiveFrom),
+		EffectiveTo:    timeOrNil(cfg.EffectiveTo),
+		EffectiveFirst: timeOrNil(totals.effective.first),
+		EffectiveLast:  timeOrNil(totals.effective.last),
+		Expired:        totals.expired,
+		Lost:           totals.lost,
+		Covered:        1,
+		Since:          timeOrNil(totals.since),
+		Streams:        totals.streams,
+		Folded:         totals.folded,
 	}
 	if totals.expired > 0 {
 		report.Range.Covered = float64(totals.withEvents) / float64(totals.withEvents+totals.expired)

@@ -49,13 +49,12 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 
-	var total, done atomic.Int64
-	for _, spans := range []map[int32]span{topics.commands, topics.outcomes, topics.events} {
-		for _, s := range spans {
-			total.Add(max(0, s.to-s.from))
-		}
+	if err := cfg.chooseVariants(ctx, topics.outcomes); err != nil {
+		return nil, err
 	}
 
+	var total, done atomic.Int64
+	total.Add(countOffsets(topics.commands, topics.outcomes, topics.events))
 	onRead := func(n int64) {
 		now := done.Add(n)
 		crossedInterval := now/progressInterval != (now-n)/progressInterval
@@ -65,12 +64,9 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	}
 	var chosen map[event.StreamKey]bool
 	if cfg.Streams > 0 {
-		// Choosing the streams reads the outcomes one more time.
-		for _, s := range topics.outcomes {
-			total.Add(max(0, s.to-s.from))
-		}
-
-		if chosen, err = chooseStreams(ctx, &cfg, topics.outcomes, onRead); err != nil {
+		// Choosing the streams reads the commands and the outcomes one more time.
+		total.Add(countOffsets(topics.commands, topics.outcomes))
+		if chosen, err = chooseStreams(ctx, &cfg, topics, onRead); err != nil {
 			return nil, err
 		}
 	}
@@ -120,6 +116,17 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return report, ctx.Err()
 }
 
+// countOffsets returns the total length of the partitions of some topics.
+func countOffsets(topics ...map[int32]span) (count int64) {
+	for _, spans := range topics {
+		for _, s := range spans {
+			count += max(0, s.to-s.from)
+		}
+	}
+
+	return count
+}
+
 // runPartition opens the topics of the partition, starts the evaluators, and runs the replay.
 func (r *replay) runPartition(
 	ctx context.Context,
@@ -128,28 +135,11 @@ func (r *replay) runPartition(
 	excluded *[2]atomic.Bool,
 	onRead func(int64),
 ) (err error) {
-	r.join = &join{aggregate: r.cfg.Log.Name, cipher: r.cfg.Cipher}
-	if recovery := topics.recoveries.Of(r.cfg.Log.Name, r.partition); recovery != nil && recovery.Commands != nil {
-		r.join.lostBefore = recovery.Commands.Events
-	}
-
-	r.join.commands, err = newSpanReader(r.cfg.Kafka, topics.commands[r.partition], onRead)
+	r.join, err = openJoin(r.cfg, topics, r.partition, onRead)
 	if err != nil {
 		return err
 	}
-	defer r.join.commands.close()
-
-	r.join.outcomes, err = newSpanReader(r.cfg.Kafka, topics.outcomes[r.partition], onRead)
-	if err != nil {
-		return err
-	}
-	defer r.join.outcomes.close()
-
-	r.join.events, err = newSpanReader(r.cfg.Kafka, topics.events[r.partition], onRead)
-	if err != nil {
-		return err
-	}
-	defer r.join.events.close()
+	defer r.join.close()
 
 	for i := range r.evaluators {
 		r.evaluators[i] = newEvaluator(i, variants[i], r.cfg, &excluded[i])

@@ -16,6 +16,9 @@ func (r *Report) Table(w io.Writer) error {
 	if r.Range.First != nil {
 		fmt.Fprintf(w, ", decided %s to %s", formatTime(r.Range.First), formatTime(r.Range.Last))
 	}
+	if r.Range.HasEffectiveTimes() {
+		fmt.Fprintf(w, ", effective %s to %s", formatTime(r.Range.EffectiveFirst), formatTime(r.Range.EffectiveLast))
+	}
 	if r.Mode == "diverge" {
 		fmt.Fprint(w, ", each variant continuing from its own decisions")
 	}
@@ -117,7 +120,7 @@ func (r *Report) printNumbers(w io.Writer) error {
 // printExample prints a command and its two decisions, each after its label.
 func printExample(w io.Writer, example *Example, controlLabel, candidateLabel string) {
 	fmt.Fprintf(w, "  %s at version %d, %s (command %s, partition %d offset %d)\n",
-		example.Stream, example.Version, example.Time, example.CommandID, example.Partition, example.Offset)
+		example.Stream, example.Version, example.Times(), example.CommandID, example.Partition, example.Offset)
 	if len(example.Command) > len("{}") {
 		fmt.Fprintf(w, "    command: %s\n", example.Command)
 	}

@@ -27,6 +27,8 @@ type tally struct {
 	// number of these decisions that differ from the live decisions.
 	checked, mismatches int64
 	mismatchExamples    []Example
+	// unattributed is the number of live decisions whose variant is not known.
+	unattributed int64
 	// ignoredDifferences is the part of agree, and ignoredMismatches the part of checked, in which the decisions differ
 	// only in ignored fields.
 	ignoredDifferences, ignoredMismatches int64
@@ -41,8 +43,8 @@ type tally struct {
 	// since is the time at which the oldest existing command was decided. It is zero if no older command has been
 	// deleted.
 	since time.Time
-	// first and last are the earliest and the latest time at which a compared command was decided.
-	first, last time.Time
+	// decided and effective contain the times of the compared commands.
+	decided, effective period
 	// folded is the number of events that were applied to states.
 	folded int64
 }
@@ -110,6 +112,7 @@ func (t *tally) merge(other *tally, maxExamples int) {
 
 	t.checked += other.checked
 	t.mismatches += other.mismatches
+	t.unattributed += other.unattributed
 	t.mismatchExamples = append(t.mismatchExamples, other.mismatchExamples...)
 	t.mismatchExamples = t.mismatchExamples[:min(len(t.mismatchExamples), maxExamples)]
 	t.ignoredDifferences += other.ignoredDifferences
@@ -124,23 +127,29 @@ func (t *tally) merge(other *tally, maxExamples int) {
 	if other.since.After(t.since) {
 		t.since = other.since
 	}
-	if t.first.IsZero() || (!other.first.IsZero() && other.first.Before(t.first)) {
-		t.first = other.first
-	}
-	if other.last.After(t.last) {
-		t.last = other.last
-	}
 
+	t.decided.merge(other.decided)
+	t.effective.merge(other.effective)
 	t.folded += other.folded
 }
 
-// includeTime extends the range from first to last, so that it includes the time of a decision.
-func (t *tally) includeTime(at time.Time) {
-	if t.first.IsZero() || at.Before(t.first) {
-		t.first = at
+// period is the earliest and the latest of some times. Both are zero if there are none.
+type period struct{ first, last time.Time }
+
+// include extends the period to a time.
+func (p *period) include(at time.Time) {
+	if p.first.IsZero() || at.Before(p.first) {
+		p.first = at
 	}
-	if at.After(t.last) {
-		t.last = at
+	if at.After(p.last) {
+		p.last = at
+	}
+}
+
+func (p *period) merge(other period) {
+	if !other.first.IsZero() {
+		p.include(other.first)
+		p.include(other.last)
 	}
 }
 

@@ -15,9 +15,11 @@ import (
 type transaction struct {
 	// log is the boundary that contains the aggregate types of the transaction.
 	log *aggregates.Type
-	// comparedType is the aggregate type that is compared. If the command is addressed to another type, servedVariant
-	// is the variant of that type that decided live.
-	comparedType, servedVariant string
+	// comparedType is the aggregate type that is compared. If the command is addressed to another type,
+	// assignedVariant is the variant of that type that an experiment has assigned to it.
+	comparedType, assignedVariant string
+	// defaults were the default variants when the command was decided live.
+	defaults wire.DefaultVariants
 
 	// mu guards the fields below, because an abandoned goroutine may continue to run.
 	mu sync.Mutex
@@ -42,20 +44,27 @@ func (x *transaction) run(side int, variant string, command wire.Command, body a
 		Command: command,
 		Member:  x.log.Member,
 		VariantOf: func(t *aggregates.Type, _ event.StreamID) string {
-			switch t.Name {
-			case x.comparedType:
+			if t.Name == x.comparedType {
 				return variant
-			case command.Aggregate:
-				return x.servedVariant
 			}
 
-			return ""
+			return x.servedVariant(t, command.Aggregate)
 		},
 		Load: func(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
 			return x.load(side, t.At(command.Tenant, id).Key())
 		},
 	}
 	return tx, tx.Run(body)
+}
+
+// servedVariant returns the variant that has decided live for another aggregate type than the compared one, or "" if
+// that is not known. target is the type to which the command is addressed.
+func (x *transaction) servedVariant(t *aggregates.Type, target string) string {
+	if t.Name == target && x.assignedVariant != "" {
+		return x.assignedVariant
+	}
+
+	return x.defaults.Of(t.Name)
 }
 
 // load returns the state of a stream under the variant on the given side. Repeated calls return the same state.
@@ -110,6 +119,7 @@ func (r *replay) newTransaction(rec *recordedCommand, t *task) (*transaction, er
 	tx := &transaction{
 		log:          r.cfg.Log,
 		comparedType: r.cfg.Type.Name,
+		defaults:     t.defaults,
 		states:       r.states,
 		loaded:       [2]map[event.StreamKey]aggregates.Snapshot{{}, {}},
 		entries:      map[event.StreamKey]*entry{t.entry.stream: t.entry},
@@ -118,7 +128,7 @@ func (r *replay) newTransaction(rec *recordedCommand, t *task) (*transaction, er
 	// If the command is addressed to another type, its assignment selects a variant of that type.
 	assigned, ok := wire.ParseAssignment(t.assignment)
 	if ok && t.entry.typ.Name != tx.comparedType {
-		tx.servedVariant = assigned.Variant
+		tx.assignedVariant = assigned.Variant
 		t.assignment = ""
 	}
 

@@ -26,7 +26,7 @@ type Verdict struct {
 // thresholds, the candidate fails if:
 //   - there was nothing to compare,
 //   - a variant did not finish a decision,
-//   - a variant is not deterministic, or
+//   - a variant is not deterministic, or the control does not repeat its live decisions, or
 //   - the candidate panics on more commands than the control.
 func (r *Report) Judge(limits Thresholds) {
 	if limits.Diff == nil && limits.Slowdown == nil {
@@ -45,8 +45,10 @@ func (r *Report) Judge(limits Thresholds) {
 		}
 	}
 
-	if !r.Deterministic {
+	if r.Versions[control].Nondeterministic > 0 {
 		fail("%s is not deterministic, so the comparison cannot be relied on", r.Control)
+	} else if r.Determinism.Differ > 0 {
+		fail("%s does not repeat its live decisions, so the comparison cannot be relied on", r.Control)
 	}
 
 	controlStats := r.Versions[control]
