@@ -44,7 +44,7 @@ type cli struct {
 	Refusals refusalsCmd          `cmd:"" group:"Streams" help:"List the commands that were refused, by sender, code and time."`
 
 	Consumer   consumerCmd   `cmd:"" group:"Consumers" help:"List, pause, resume, move and forget consumers of all kinds."`
-	Projection projectionCmd `cmd:"" group:"Consumers" help:"List, rebuild and roll back projections."`
+	Projection projectionCmd `cmd:"" group:"Consumers" help:"List, compare, rebuild and roll back projections."`
 	Jobs       jobsCmd       `cmd:"" group:"Consumers" help:"List, retry and drop unfinished work, and redo past events."`
 	Operations operationsCmd `cmd:"" group:"Consumers" help:"List what operators have done, latest first."`
 
@@ -74,7 +74,7 @@ func newCLI(prog *program.Program) *cli {
 		Jobs:       newJobsCmd(prog),
 		Operations: operationsCmd{OpsFlags: newOperatorFlags()},
 		Publish:    subcommand.NewPublish(prog),
-		Projection: newProjectionCmd(),
+		Projection: newProjectionCmd(prog),
 		Verify:     verifyCmd{OpsFlags: newEventReaderFlags(prog, "Postgres", "Operator")},
 		Stream:     newStreamCmd(),
 		Refusals:   refusalsCmd{Settings: subcommand.NewSettings("General", "Client")},

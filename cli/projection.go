@@ -9,21 +9,24 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 type projectionCmd struct {
 	List     projectionListCmd   `cmd:"" help:"Show the versions of each projection, with their progress and their problems."`
+	Diff     projectionDiffCmd   `cmd:"" help:"Show what this release changes in a read model. Run it after migrate and before the deployment, while the system runs."`
 	Rebuild  rebuildCmd          `cmd:"" help:"Rebuild read models from the log without downtime, and wait until the new versions are live."`
 	Rollback rollbackCmd         `cmd:"" help:"Switch back to the version that the last rebuild replaced, without downtime."`
 	Cancel   projectionCancelCmd `cmd:"" help:"Cancel a running rebuild."`
 	Drop     projectionDropCmd   `cmd:"" help:"Delete a retired version."`
 }
 
-func newProjectionCmd() projectionCmd {
+func newProjectionCmd(prog *program.Program) projectionCmd {
 	return projectionCmd{
 		List:     projectionListCmd{OpsFlags: newOperatorFlags()},
+		Diff:     newProjectionDiffCmd(prog),
 		Rebuild:  rebuildCmd{OpsFlags: newOperatorFlags()},
 		Rollback: rollbackCmd{OpsFlags: newOperatorFlags()},
 		Cancel:   projectionCancelCmd{OpsFlags: newOperatorFlags()},

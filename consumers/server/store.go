@@ -23,6 +23,14 @@ type (
 	Copy = postgres.Copy
 	// Comparison is the result of comparing a read model with its source.
 	Comparison = postgres.Comparison
+	// Diff is what the new version of a read model changes.
+	Diff = postgres.Diff
+	// TableDiff is the part of a Diff for one table.
+	TableDiff = postgres.TableDiff
+	// RowDiff is an example in a TableDiff.
+	RowDiff = postgres.RowDiff
+	// DiffOptions configures Verifier.Diff.
+	DiffOptions = postgres.DiffOptions
 )
 
 // OpenStore connects to the database that the settings describe. It changes nothing in the database. Errors wrap
@@ -61,7 +69,7 @@ func storeConfig(settings *config.Settings, log *slog.Logger) postgres.Config {
 	}
 }
 
-// Verifier compares projections with the log.
+// Verifier compares projections with the log, or with their next versions.
 type Verifier struct {
 	Store  *Store
 	Prefix string
@@ -77,12 +85,20 @@ type Verifier struct {
 func (v Verifier) Verify(
 	ctx context.Context, projection readmodel.Projection, progress func(done, total int64),
 ) (Comparison, error) {
-	runnerConfig := runner.Config{
+	return v.Store.Verify(ctx, projection, v.runnerConfig(), progress)
+}
+
+// Diff compares the active version of a projection with the version that `migrate` has built.
+func (v Verifier) Diff(ctx context.Context, projection readmodel.Projection, options DiffOptions) (*Diff, error) {
+	return v.Store.Diff(ctx, projection, v.runnerConfig(), options)
+}
+
+func (v Verifier) runnerConfig() runner.Config {
+	return runner.Config{
 		Prefix:     v.Prefix,
 		Client:     v.Kafka,
 		Aggregates: aggregates.ByName(v.Logs),
 		Cipher:     v.Cipher,
 		Logger:     slog.New(slog.DiscardHandler),
 	}
-	return v.Store.Verify(ctx, projection, runnerConfig, progress)
 }

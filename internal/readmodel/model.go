@@ -133,6 +133,13 @@ type Retained interface {
 	Inherit(ctx context.Context, tx pgx.Tx, previousSchema string) error
 }
 
+// Listed is the ReadModel of a list, which has a row for each stream.
+type Listed interface {
+	ReadModel
+	// AllRowsView returns the name of the view with the rows of all tenants. Its key is the columns id and tenant.
+	AllRowsView() string
+}
+
 // Hinted is a ReadModel with columns that only speed up queries, and whose values depend on where the batches ended.
 type Hinted interface {
 	ReadModel

@@ -45,6 +45,7 @@ var (
 	_ readmodel.Typed    = Model{}
 	_ readmodel.Queued   = Model{}
 	_ readmodel.Declared = Model{}
+	_ readmodel.Listed   = Model{}
 )
 
 // Projection returns the projection for the list's Model.
@@ -98,6 +99,9 @@ func (m Model) Views() map[string]string {
 	views[m.List.AllRowsView()] = "rows"
 	return views
 }
+
+// AllRowsView implements readmodel.Listed.
+func (m Model) AllRowsView() string { return m.List.AllRowsView() }
 
 // Columns implements readmodel.Typed. The view has a column for each field of the list.
 func (m Model) Columns() []string { return m.List.Columns() }

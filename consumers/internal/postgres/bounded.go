@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// boundedSink is a sink that applies each partition up to an end offset, and ignores later records. Verify uses it to
-// fill a temporary version exactly as far as the active version.
+// boundedSink is a sink that applies each partition up to an end offset, and ignores later records. Verify and Diff
+// use it to fill a version exactly as far as the active version.
 type boundedSink struct {
 	runner.JointSink
 	// progress, if not nil, is called with the number of offsets that have been applied, and their total.
@@ -23,9 +23,9 @@ type boundedSink struct {
 
 	mu struct {
 		sync.Mutex
-		// ends contains the end offset of each partition. unfinished contains only the partitions that have not reached
-		// their end offsets yet.
-		ends, unfinished map[partitionKey]int64
+		// ends contains the end of each partition. unfinished contains only the partitions that have not reached their
+		// ends yet.
+		ends, unfinished map[partitionKey]rebuild.Checkpoint
 		// done and total are the arguments for progress.
 		done, total int64
 	}
@@ -51,13 +51,13 @@ func newBoundedSink(
 	reached func(),
 ) *boundedSink {
 	bounded := &boundedSink{JointSink: inner, progress: progress, reached: reached}
-	bounded.mu.ends = map[partitionKey]int64{}
-	bounded.mu.unfinished = map[partitionKey]int64{}
+	bounded.mu.ends = map[partitionKey]rebuild.Checkpoint{}
+	bounded.mu.unfinished = map[partitionKey]rebuild.Checkpoint{}
 	for _, checkpoint := range checkpoints {
 		if checkpoint.Next > 0 {
 			key := partitionKeyOf(checkpoint)
-			bounded.mu.ends[key] = checkpoint.Next
-			bounded.mu.unfinished[key] = checkpoint.Next
+			bounded.mu.ends[key] = checkpoint
+			bounded.mu.unfinished[key] = checkpoint
 			bounded.mu.total += checkpoint.Next
 		}
 	}
@@ -80,7 +80,7 @@ func (bs *boundedSink) Open(ctx context.Context, p readmodel.Partition) (runner.
 	bs.mu.Lock()
 	end := bs.mu.ends[partition]
 	bs.mu.Unlock()
-	if c, _ := session.Checkpoint(); end > 0 && c.Next >= end {
+	if c, _ := session.Checkpoint(); end.Next > 0 && c.Next >= end.Next {
 		// The last batch was committed, but the response was lost, so the partition was not counted as finished.
 		const isFinished = true
 		bs.advance(partition, 0, isFinished)
@@ -89,12 +89,12 @@ func (bs *boundedSink) Open(ctx context.Context, p readmodel.Partition) (runner.
 	return &boundedSession{Session: session, sink: bs, key: partition, end: end}, nil
 }
 
-// boundedSession is the session of a boundedSink for one partition. end is the offset at which it stops applying.
+// boundedSession is the session of a boundedSink for one partition. end is where it stops applying.
 type boundedSession struct {
 	runner.Session
 	sink *boundedSink
 	key  partitionKey
-	end  int64
+	end  rebuild.Checkpoint
 }
 
 // Apply implements runner.Session.
@@ -109,7 +109,7 @@ func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error 
 	for _, step := range steps {
 		// A batch after the end is ignored. Holding it would use memory that slower partitions need.
 		session := step.Session.(*boundedSession)
-		if step.Batch.From.Next < session.end {
+		if step.Batch.From.Next < session.end.Next {
 			parts = append(parts, runner.Step{Session: session.Session, Batch: truncateBatch(*step.Batch, session.end)})
 			sessions = append(sessions, session)
 		}
@@ -125,26 +125,34 @@ func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error 
 
 	for i, session := range sessions {
 		b := parts[i].Batch
-		bs.advance(session.key, b.To.Next-b.From.Next, b.To.Next == session.end)
+		bs.advance(session.key, b.To.Next-b.From.Next, b.To.Next == session.end.Next)
 	}
 
 	return nil
 }
 
-// truncateBatch returns the part of a batch before an offset.
-func truncateBatch(batch readmodel.Batch, end int64) *readmodel.Batch {
-	batch.To.Next = min(batch.To.Next, end)
-	if i := slices.IndexFunc(batch.Events, func(e event.Recorded) bool { return e.Offset >= end }); i >= 0 {
+// truncateBatch returns the part of a batch before the checkpoint of another version. The result stores that
+// checkpoint, so that any process can continue from it.
+func truncateBatch(batch readmodel.Batch, end rebuild.Checkpoint) *readmodel.Batch {
+	if batch.To.Next <= end.Next {
+		return &batch
+	}
+
+	batch.To.Next = end.Next
+	batch.To.CommandOffset = end.CommandOffset
+	batch.To.Epochs = end.Epochs
+	batch.RemoveDeadLetters = nil // the events that pass the gaps of dropped events may be after the end
+	if i := slices.IndexFunc(batch.Events, func(e event.Recorded) bool { return e.Offset >= end.Next }); i >= 0 {
 		batch.Events = batch.Events[:i]
 	}
 
-	if i := slices.IndexFunc(batch.Outcomes, func(o wire.Outcome) bool { return o.Offset >= end }); i >= 0 {
+	if i := slices.IndexFunc(batch.Outcomes, func(o wire.Outcome) bool { return o.Offset >= end.Next }); i >= 0 {
 		batch.Outcomes = batch.Outcomes[:i]
 	}
 
 	batch.AddDeadLetters = slices.DeleteFunc(slices.Clone(batch.AddDeadLetters),
 		func(letter readmodel.DeadLetter) bool {
-			return letter.Offset >= end
+			return letter.Offset >= end.Next
 		})
 	return &batch
 }

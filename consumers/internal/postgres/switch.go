@@ -202,8 +202,6 @@ func (s catalog) createViewsWithRetry(ctx context.Context, tx pgx.Tx, m readmode
 // createViews creates the model's views, or replaces the views of another version. It uses one transaction, so readers
 // never see a mix of two versions.
 func (s catalog) createViews(ctx context.Context, tx pgx.Tx, model readmodel.ReadModel, version int) error {
-	schema := quote(s.Version(model.Name(), version))
-	columns := strings.Join(append([]string{"*"}, computedColumns(model)...), ", ")
 	for _, view := range viewNames(model) {
 		name := pgx.Identifier{s.Views(), view}.Sanitize()
 		var hasOtherOwner bool
@@ -217,8 +215,7 @@ func (s catalog) createViews(ctx context.Context, tx pgx.Tx, model readmodel.Rea
 			return s.NameConflict("the table or view " + s.Views() + "." + view)
 		}
 
-		query := fmt.Sprintf("SELECT %s FROM %s.%s", columns, schema, quote(model.Views()[view]))
-		err = replaceView(ctx, tx, name, query)
+		err = replaceView(ctx, tx, name, viewQuery(model, s.Version(model.Name(), version), view))
 		if pg.SQLState(err) == codeUndefinedTable {
 			err = fmt.Errorf("%w; readers see the table or view of that name, so add one in a new migration", err)
 		}
@@ -232,6 +229,12 @@ func (s catalog) createViews(ctx context.Context, tx pgx.Tx, model readmodel.Rea
 	}
 
 	return nil
+}
+
+// viewQuery returns the query of one of the model's views, for the version in a schema.
+func viewQuery(model readmodel.ReadModel, schema, view string) string {
+	columns := strings.Join(append([]string{"*"}, computedColumns(model)...), ", ")
+	return fmt.Sprintf("SELECT %s FROM %s.%s", columns, quote(schema), quote(model.Views()[view]))
 }
 
 // computedColumns returns the columns that the views contain in addition to those of the tables.

@@ -2,11 +2,7 @@ package postgres
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +11,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/pg"
@@ -41,9 +36,6 @@ type Comparison struct {
 
 // cleanupTimeout limits the time for dropping the temporary version of a verification.
 const cleanupTimeout = 10 * time.Second
-
-// maxFailureTime is how long a verification waits for a partition that fails, for example because a key is missing.
-const maxFailureTime = 10 * time.Second
 
 // MaxListed is how many differences a Comparison lists.
 const MaxListed = 20
@@ -111,42 +103,19 @@ func (s *Store) Verify(
 	}
 	defer snapshot.Close(ctx)
 
-	advanced, err := advancedSince(earlier.Ends, snapshot.Ends)
-	if err != nil {
-		return result, fmt.Errorf("verify %s: %w", result.Projection, err)
+	// That happens after a crash of PostgreSQL, and the temporary version cannot follow.
+	if len(beyond(earlier.Ends, snapshot.Ends)) > 0 {
+		return result, fmt.Errorf("verify %s: %w: the active version has moved back; verify it again",
+			result.Projection, event.ErrUnavailable)
 	}
 
+	advanced := beyond(snapshot.Ends, earlier.Ends)
 	if err := manager.fill(ctx, projection, base, version, advanced, nil); err != nil {
 		return result, err
 	}
 
 	err = result.compare(ctx, snapshot.Tx, s, projection.Model, snapshot.Version, version)
 	return result, err
-}
-
-// advancedSince returns those of the current checkpoints that are beyond the earlier ones. It fails if one has moved
-// back, as after a crash of PostgreSQL, because the temporary version cannot follow it.
-func advancedSince(earlier, current []rebuild.Checkpoint) (advanced []rebuild.Checkpoint, err error) {
-	reached := map[partitionKey]int64{}
-	for _, checkpoint := range earlier {
-		reached[partitionKeyOf(checkpoint)] = checkpoint.Next
-	}
-
-	for _, checkpoint := range current {
-		key := partitionKeyOf(checkpoint)
-		if checkpoint.Next > reached[key] {
-			advanced = append(advanced, checkpoint)
-		}
-		if checkpoint.Next >= reached[key] {
-			delete(reached, key)
-		}
-	}
-
-	if len(reached) > 0 {
-		return nil, fmt.Errorf("%w: the active version has moved back; verify it again", event.ErrUnavailable)
-	}
-
-	return advanced, nil
 }
 
 // beginVerifying creates a version for Verify, and removes a version that an earlier call may have left.
@@ -165,76 +134,6 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 	return version, err
 }
 
-// fill fills a version up to the checkpoints in ends.
-func (v *Versions) fill(
-	ctx context.Context,
-	projection readmodel.Projection,
-	base runner.Config,
-	version int,
-	ends []rebuild.Checkpoint,
-	progress func(done, total int64),
-) error {
-	sink, err := v.Prepare(ctx, version)
-	if err != nil {
-		return err
-	}
-
-	running, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	bounded := newBoundedSink(sink.(runner.JointSink), ends, progress, func() { stop(nil) })
-	if bounded == nil {
-		return nil
-	}
-
-	cfg, err := runner.ConfigOf(projection, base)
-	if err != nil {
-		return err
-	}
-
-	cfg.Version = version
-	cfg.Sink = bounded
-	cfg.Sources = []readmodel.Source{readmodel.Events}
-	filler, err := runner.New(cfg)
-	if err != nil {
-		return err
-	}
-
-	filler.SetExactCheckpoints(true)
-	go v.watch(running, filler, version, stop)
-	if err := filler.Run(running); err != nil {
-		return err
-	}
-
-	if err := context.Cause(running); !errors.Is(err, context.Canceled) {
-		return err
-	}
-
-	return ctx.Err()
-}
-
-// watch stops a verification if a partition has stopped or keeps failing, or if the temporary version was dropped. The
-// runner would otherwise wait forever.
-func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, stop context.CancelCauseFunc) {
-	for backoff.Sleep(ctx, time.Second) == nil {
-		for _, p := range r.Status().Partitions {
-			keepsFailing := !p.FailingSince.IsZero() && time.Since(p.FailingSince) > maxFailureTime
-			if p.State == runner.Stopped || keepsFailing {
-				stop(fmt.Errorf("%s: %s", p.Partition, p.Reason))
-			}
-		}
-
-		versions, err := v.Versions(ctx)
-		if err != nil {
-			continue // the next iteration tries again
-		}
-
-		if !slices.ContainsFunc(versions, func(other rebuild.Version) bool { return other.Number == version }) {
-			stop(fmt.Errorf("%w: another verification of %s has begun, or version %d was dropped",
-				event.ErrUnavailable, v.model.Name(), version))
-		}
-	}
-}
-
 // compare compares the tables of two versions. The active version is read in the snapshot transaction.
 func (c *Comparison) compare(
 	ctx context.Context,
@@ -243,138 +142,42 @@ func (c *Comparison) compare(
 	model readmodel.ReadModel,
 	activeVersion, rebuiltVersion int,
 ) error {
-	skipped := []string{"migrations"}
-	if retained, ok := model.(readmodel.Retained); ok {
-		skipped = append(skipped, retained.RetainedTables()...)
-	}
-
 	activeSchema := store.Version(c.Projection, activeVersion)
-	rebuiltSchema := store.Version(c.Projection, rebuiltVersion)
-	// List the tables, each with the columns of its primary key.
-	found, _ := snapshot.Query(ctx,
-		`SELECT t.relname, coalesce((
-				SELECT array_agg(quote_ident(a.attname) ORDER BY array_position(i.indkey::int2[], a.attnum))
-				FROM pg_index i JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY(i.indkey)
-				WHERE i.indrelid = t.oid AND i.indisprimary
-			), '{}')
-		FROM pg_class t
-		WHERE t.relnamespace = to_regnamespace(quote_ident($1)) AND t.relkind IN ('r', 'p') AND t.relname <> ALL($2)
-		ORDER BY 1`, activeSchema, skipped)
-	type table struct {
-		Name string
-		Key  []string
-	}
-	tables, err := pgx.CollectRows(found, pgx.RowToStructByPos[table])
+	tables, err := listTables(ctx, snapshot, activeSchema, model)
 	if err != nil {
 		return store.wrapError("list the tables of "+activeSchema, err)
 	}
 
-	for _, compared := range tables {
-		key := keyExpression(compared.Key)
-		selectRows := func(schema string) string {
-			return fmt.Sprintf(`SELECT (%s) COLLATE "C", %s::text FROM %s t ORDER BY 1, 2`,
-				key, rowExpression(model), pgx.Identifier{schema, compared.Name}.Sanitize())
-		}
-		seen, err := snapshot.Query(ctx, selectRows(activeSchema))
-		if err != nil {
-			return store.wrapError("read "+activeSchema, err)
-		}
-
-		err = pg.WithoutTimeouts(ctx, store.pool, func(tx pgx.Tx) error {
-			expected, err := tx.Query(ctx, selectRows(rebuiltSchema))
-			if err != nil {
-				return err
-			}
-			defer expected.Close()
-
-			return c.merge(compared.Name, &cursor{rows: seen}, &cursor{rows: expected})
+	for _, seen := range tables {
+		expected := *seen
+		expected.from = pgx.Identifier{store.Version(c.Projection, rebuiltVersion), seen.name}.Sanitize()
+		err := pg.WithoutTimeouts(ctx, store.pool, func(tx pgx.Tx) error {
+			return mergeRows(ctx, seen.in(snapshot), expected.in(tx), func(pair rowPair) { c.add(seen.name, pair) })
 		})
-		seen.Close()
 		if err != nil {
-			return store.wrapError(fmt.Sprintf("compare the table %s of %s", compared.Name, c.Projection), err)
+			return store.wrapError(fmt.Sprintf("compare the table %s of %s", seen.name, c.Projection), err)
 		}
 	}
 
 	return nil
 }
 
-// keyExpression returns the SQL expression for Difference.Key of a row with the alias "t". key contains the columns of
-// the primary key.
-func keyExpression(key []string) string {
+// add counts a row of the active version (before) and the row with the same key from the replay (after).
+func (c *Comparison) add(table string, pair rowPair) {
 	switch {
-	case len(key) == 0:
-		return "row_to_json(t)::text"
-	case len(key) == 1:
-		return "t." + key[0] + "::text"
-	case len(key) == 2 && key[1] == "tenant": // a list: "o-1" or "acme/o-1"
-		return "concat(nullif(t.tenant::text, '') || '/', t." + key[0] + ")"
+	case pair.after == "":
+		c.Seen++
+		c.addDifference(table, pair.key, "the log has no such row")
+	case pair.before == "":
+		c.Rows++
+		c.addDifference(table, pair.key, "it is missing")
 	default:
-		return "json_build_array(t." + strings.Join(key, ", t.") + ")::text"
-	}
-}
-
-// rowExpression returns the SQL expression for the compared columns of a row with the alias "t", as JSON.
-func rowExpression(model readmodel.ReadModel) string {
-	if hinted, ok := model.(readmodel.Hinted); ok {
-		return "(to_jsonb(t) - '{" + strings.Join(hinted.HintColumns(), ",") + "}'::text[])"
-	}
-
-	return "row_to_json(t)"
-}
-
-// cursor reads rows in the order of their keys.
-type cursor struct {
-	rows pgx.Rows
-	// key and row are the current row's key and its JSON.
-	key, row string
-	// hasRow is false after the last row.
-	hasRow bool
-}
-
-// next moves to the next row.
-func (c *cursor) next() error {
-	c.hasRow = c.rows.Next()
-	if !c.hasRow {
-		return c.rows.Err()
-	}
-
-	return c.rows.Scan(&c.key, &c.row)
-}
-
-// merge compares the rows of a table in the active version (seen) with the rows from the replay (expected). Both
-// cursors are sorted by key, so it always advances the cursor with the lower key.
-func (c *Comparison) merge(table string, seen, expected *cursor) error {
-	if err := errors.Join(seen.next(), expected.next()); err != nil {
-		return err
-	}
-
-	for seen.hasRow || expected.hasRow {
-		var err error
-		switch {
-		case !expected.hasRow || (seen.hasRow && seen.key < expected.key):
-			c.Seen++
-			c.addDifference(table, seen.key, "the log has no such row")
-			err = seen.next()
-		case !seen.hasRow || expected.key < seen.key:
-			c.Rows++
-			c.addDifference(table, expected.key, "it is missing")
-			err = expected.next()
-		default:
-			c.Rows++
-			c.Seen++
-			if seen.row != expected.row {
-				c.addDifference(table, seen.key, describeColumns(seen.row, expected.row))
-			}
-
-			err = errors.Join(seen.next(), expected.next())
-		}
-
-		if err != nil {
-			return err
+		c.Rows++
+		c.Seen++
+		if pair.before != pair.after {
+			c.addDifference(table, pair.key, describeColumns(pair.before, pair.after))
 		}
 	}
-
-	return nil
 }
 
 // addDifference counts a difference, and lists it unless the list is full.
@@ -387,19 +190,10 @@ func (c *Comparison) addDifference(table, key, detail string) {
 
 // describeColumns describes the columns in which two rows differ.
 func describeColumns(seen, expected string) string {
-	var seenColumns, expectedColumns map[string]json.RawMessage
-	seenErr := json.Unmarshal([]byte(seen), &seenColumns)
-	expectedErr := json.Unmarshal([]byte(expected), &expectedColumns)
-	if err := errors.Join(seenErr, expectedErr); err != nil {
-		return err.Error() // PostgreSQL has produced the JSON, so this does not happen
-	}
-
 	var out []string
-	for _, name := range slices.Sorted(maps.Keys(expectedColumns)) {
-		if string(seenColumns[name]) != string(expectedColumns[name]) {
-			got, want := textdiff.Escape(textdiff.Excerpts(string(seenColumns[name]), string(expectedColumns[name])))
-			out = append(out, fmt.Sprintf("%s is %s, not %s", name, got, want))
-		}
+	for _, value := range differingValues(seen, expected) {
+		got, want := textdiff.Escape(value.Old, value.New)
+		out = append(out, fmt.Sprintf("%s is %s, not %s", value.Column, got, want))
 	}
 
 	return strings.Join(out, "; ")

@@ -289,8 +289,9 @@ func (s catalog) checkpointsOf(
 	projection string,
 	version int,
 ) ([]rebuild.Checkpoint, error) {
-	rows, _ := q.Query(ctx, s.SQL(`SELECT aggregate, source, partition, topic_id, next_offset FROM {meta}.checkpoints
-		WHERE consumer = $1 AND version = $2`), projection, version)
+	rows, _ := q.Query(ctx, s.SQL(`SELECT aggregate, source, partition, topic_id, next_offset, command_offset,
+			leader_epoch + 1
+		FROM {meta}.checkpoints WHERE consumer = $1 AND version = $2`), projection, version)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Checkpoint])
 }
 

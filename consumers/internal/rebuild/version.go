@@ -66,6 +66,9 @@ type Checkpoint struct {
 	TopicID [16]byte
 	// Next is the offset to read next.
 	Next int64
+	// CommandOffset and Epochs are as in readmodel.Checkpoint.
+	CommandOffset int64
+	Epochs        int32
 }
 
 // ErrGone reports that the store has no record of versions. Either the record was deleted, or this is a different
