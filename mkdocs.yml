@@ -120,6 +120,7 @@ nav:
       - Comparisons:
           - tutorial/compare.md
           - reference/compare.md
+          - reference/projection-diff.md
           - tutorial/experiment.md
           - reference/experiments.md
   - Extras:

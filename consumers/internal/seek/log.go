@@ -149,7 +149,7 @@ func (l Log) addMove(
 }
 
 // countEvents counts the wanted events in a range of offsets, except for dead and dropped events. For a long range, it
-// returns an upper bound, and sets plan.UpperBound.
+// returns an upper bound, and sets the plan's UpperBound.
 func (l Log) countEvents(
 	ctx context.Context, plan *operator.SeekPlan, position Position, from, end int64,
 ) (int64, error) {
