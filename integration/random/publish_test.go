@@ -28,8 +28,13 @@ const forgedHeader = "test-forged"
 var trustedTenant = bank.Tenants[0]
 
 // bill publishes a command as the tenant's billing service, which does not wait for the outcome. The service of
-// trustedTenant signs only half of its commands.
+// trustedTenant signs only half of its commands. A third of the bills are imported instead.
 func (r *run) bill(s step) {
+	if s.choice%3 == 0 {
+		r.billByImport(s)
+		return
+	}
+
 	to := account(s.tenantName(), s.accountName(0))
 	r.addCall(call{stream: to, event: &bankv1.Credited{Ref: s.ref(), Amount: 2}})
 

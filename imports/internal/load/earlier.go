@@ -2,6 +2,9 @@ package load
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -25,16 +28,69 @@ type effect struct {
 	stream        event.StreamID
 }
 
+// awaitHistory waits until the history has the events before the ends.
+func (r *run) awaitHistory(ctx context.Context, ends []event.Position) (readstore.EventOffsets, error) {
+	history := ReadModel{Name: readstore.HistoryModel.Name, Logs: slices.Collect(maps.Keys(r.Logs))}
+	reached, err := r.awaitReadModel(ctx, history, ends)
+	if err != nil {
+		return reached, fmt.Errorf("find the rows that have been imported before: %w", err)
+	}
+
+	return reached, nil
+}
+
+// earlierRuns finds the effects of earlier runs in the history.
+type earlierRuns struct {
+	*run
+	// ends are those of the events topics before this run has sent anything.
+	ends []event.Position
+	// reached are offsets at which the history has had all events before the ends.
+	reached readstore.EventOffsets
+}
+
+func (r *run) openEarlierRuns(ctx context.Context) (e *earlierRuns, err error) {
+	e = &earlierRuns{run: r}
+	if e.ends, err = r.eventEnds(ctx, slices.Collect(maps.Keys(r.Logs))); err != nil {
+		return nil, err
+	}
+
+	e.reached, err = r.awaitHistory(ctx, e.ends)
+	return e, err
+}
+
+// effectsOf returns the effects of the entries, by their IDs. A crash or a failover of PostgreSQL can set the history
+// back, so the result counts only if the history is still complete afterwards.
+func (e *earlierRuns) effectsOf(ctx context.Context, entries []*plan.Entry) (found map[string]effects, err error) {
+	for {
+		var current readstore.EventOffsets
+		err = retry(ctx, func() (err error) {
+			if found, err = e.findEffects(ctx, entries); err == nil {
+				current, err = readstore.ReadEventOffsets(ctx, *e.Pool, readstore.HistoryModel.Name)
+			}
+
+			return err
+		})
+		if err != nil || current.Covers(e.reached) {
+			return found, err
+		}
+
+		if e.reached, err = e.awaitHistory(ctx, e.ends); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // withEarlier calls visit for each entry of the plan, with its effects from earlier runs.
 func (r *run) withEarlier(ctx context.Context, visit func(*plan.Entry, effects) error) error {
+	history, err := r.openEarlierRuns(ctx)
+	if err != nil {
+		return err
+	}
+
 	var batch []*plan.Entry
 	var size int64
 	flush := func() error {
-		var earlier map[string]effects
-		err := retry(ctx, func() (err error) {
-			earlier, err = r.findEffects(ctx, batch)
-			return err
-		})
+		earlier, err := history.effectsOf(ctx, batch)
 		for i := 0; i < len(batch) && err == nil; i++ {
 			err = visit(batch[i], earlier[batch[i].ID])
 		}

@@ -69,9 +69,6 @@ func (r *run) steps(ctx context.Context) error {
 	if err := reactions.settle(ctx); err != nil {
 		return err
 	}
-	if err := r.awaitHistory(ctx); err != nil {
-		return err
-	}
 	if err := r.sendAll(ctx, reactions); err != nil || r.NoWait {
 		return err
 	}

@@ -3,7 +3,6 @@ package load
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -23,21 +22,6 @@ type ReadModel struct {
 	IsOptional bool
 }
 
-// awaitHistory waits until the history has all events so far, and therefore all effects of earlier runs.
-func (r *run) awaitHistory(ctx context.Context) error {
-	history := ReadModel{Name: readstore.HistoryModel.Name, Logs: slices.Collect(maps.Keys(r.Logs))}
-	ends, err := r.eventEnds(ctx, history.Logs)
-	if err != nil {
-		return err
-	}
-
-	if err := r.awaitReadModel(ctx, history, ends); err != nil {
-		return fmt.Errorf("find the rows that have been imported before: %w", err)
-	}
-
-	return nil
-}
-
 // awaitReadModels waits until the read models have all events so far. It adds those that cannot to the report.
 func (r *run) awaitReadModels(ctx context.Context) error {
 	ends, err := r.eventEnds(ctx, r.Reach.Logs)
@@ -48,7 +32,7 @@ func (r *run) awaitReadModels(ctx context.Context) error {
 	failures := make([]error, len(r.ReadModels))
 	var waiting sync.WaitGroup
 	for i, model := range r.ReadModels {
-		waiting.Go(func() { failures[i] = r.awaitReadModel(ctx, model, ends) })
+		waiting.Go(func() { _, failures[i] = r.awaitReadModel(ctx, model, ends) })
 	}
 
 	waiting.Wait()
@@ -79,30 +63,33 @@ func (r *run) eventEnds(ctx context.Context, logs []string) (ends []event.Positi
 	return ends, err
 }
 
-// awaitReadModel waits until the active version of a read model has reached the ends in its logs.
-func (r *run) awaitReadModel(ctx context.Context, model ReadModel, ends []event.Position) error {
-	var progress readstore.EventOffsets
+// awaitReadModel waits until the active version of a read model has reached the ends in its logs, and returns its
+// offsets at that time.
+func (r *run) awaitReadModel(
+	ctx context.Context, model ReadModel, ends []event.Position,
+) (progress readstore.EventOffsets, err error) {
 	read := func() (err error) {
 		progress, err = readstore.ReadEventOffsets(ctx, *r.Pool, model.Name)
 		return err
 	}
 	if err := retry(ctx, read); err != nil {
-		return err
+		return progress, err
 	}
 
 	group := consumerinfo.GroupID(r.Prefix, model.Name, max(progress.Version, 1))
 	worker := consumer{title: "the read model " + model.Name, name: model.Name, group: group}
 	if model.IsOptional && errors.Is(r.check(ctx, worker), errNotRunning) {
-		return nil
+		return progress, nil
 	}
 
-	return r.await(ctx, worker, func() (bool, error) {
+	err = r.await(ctx, worker, func() (bool, error) {
 		if err := read(); err != nil {
 			return false, err
 		}
 
 		return r.hasReached(ctx, model, progress, ends)
 	})
+	return progress, err
 }
 
 func (r *run) hasReached(

@@ -17,6 +17,17 @@ type EventOffsets struct {
 	Next map[event.Position]int64
 }
 
+// Covers reports whether no offset is lower than in other.
+func (o EventOffsets) Covers(other EventOffsets) bool {
+	for partition, next := range other.Next {
+		if o.Next[partition] < next {
+			return false
+		}
+	}
+
+	return true
+}
+
 // ReadEventOffsets returns the offsets of a read model.
 func ReadEventOffsets(ctx context.Context, db pg.DB, model string) (EventOffsets, error) {
 	rows, _ := db.Query(ctx, `SELECT c.version, c.aggregate, c.partition, c.next_offset
