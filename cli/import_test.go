@@ -320,6 +320,9 @@ func (s importSystem) aWrongRowPreventsTheImport() {
 
 func (s importSystem) columnsBecomeFields() {
 	s.run(0, "import purse/open-wallet - --stream name", `{"name": "BANK CHARGES", "balance": 1}`)
+	s.run(0, "import purse/open-wallet - --stream name --null NULL", "name,balance\n10248,NULL")
+	s.run(0, "import purse/credit - --stream name --ids numbers --time 2009-01-31", "name,amount\n10248.0,3")
+	assert.Equal(s.t, time.Date(2009, 1, 31, 0, 0, 0, 0, time.UTC), s.credits("10248")[0].Time.UTC())
 
 	const flags = "import purse/credit - --stream Konto --time Tag --column Betrag=amount --ignore Text"
 	clean := "Konto,Tag,Betrag,Text\nBANK CHARGES,2010-12-01,1200,a\nBANK CHARGES,2010-12-24,5,b\n"

@@ -22,7 +22,7 @@ func newMigrateCmd(prog *program.Program) migrateCmd {
 }
 
 func (c *migrateCmd) Run(env *subcommand.Env) error {
-	settings, err := c.Settings.Load(env, standardDefaults)
+	settings, err := c.Settings.Find(env, "migrate", "kafka.brokers", "postgres.url")
 	if err != nil {
 		return err
 	}

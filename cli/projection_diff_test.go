@@ -27,7 +27,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
@@ -117,9 +116,7 @@ func TestTheNextReleaseShowsWhatItChanges(t *testing.T) {
 	assert.Contains(t, run(2, "projection", "diff", "history"), "history cannot be compared")
 	assert.Contains(t, run(2, "projection", "diff", "units", "--examples=-1"), "it must be 0 to 1000")
 
-	dev, err := datadir.FindDevFile(cfg.DataDir)
-	require.NoError(t, err)
-	run(0, "migrate", "--no-topics", "--kafka-brokers", dev.Kafka, "--postgres-url", dev.Postgres)
+	run(0, "migrate")
 
 	sell("bob", "post")
 	poll.Until(t, "the active version has both orders", func() bool {

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/progress"
 	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -33,14 +34,16 @@ type Source struct {
 
 	Stream string            `placeholder:"COLUMN" help:"For AGGREGATE/COMMAND: the column with the key of the stream."`
 	Key    []string          `placeholder:"COLUMN" help:"Columns that identify a row, also in later files. The default is the column of --stream."`
-	Time   string            `placeholder:"COLUMN" help:"Column with the effective time. The default is the time of the import."`
+	Time   string            `placeholder:"COLUMN|TIME" help:"Column with the effective time, or one time or date for all rows. The default is the time of the import."`
 	Column map[string]string `placeholder:"COLUMN=FIELD" mapsep:"none" help:"Fill a field from a column with another name. Can be repeated."`
 	Ignore []string          `placeholder:"COLUMN" help:"Columns that fill no field."`
+	IDs    string            `name:"ids" placeholder:"text|numbers" enum:"text,numbers," default:"" help:"Whether 10.248 or 10248.0 in a column of --stream or --key is the ID 10248, or stays as it is."`
 
-	Encoding  string `placeholder:"NAME" help:"Encoding of a file without a byte order mark, such as windows-1252. The default is UTF-8."`
-	Decimal   string `placeholder:"point|comma" enum:"point,comma," default:"" help:"Decimal separator, if the file does not show it."`
-	DateOrder string `placeholder:"dmy|mdy" enum:"dmy,mdy," default:"" help:"Order of day and month, if the file does not show it."`
-	TimeZone  string `placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
+	Encoding  string   `placeholder:"NAME" help:"Encoding of a file without a byte order mark, such as windows-1252. The default is UTF-8."`
+	Decimal   string   `placeholder:"point|comma" enum:"point,comma," default:"" help:"Decimal separator, if the file does not show it."`
+	DateOrder string   `placeholder:"dmy|mdy" enum:"dmy,mdy," default:"" help:"Order of day and month, if the file does not show it."`
+	TimeZone  string   `placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
+	Null      []string `placeholder:"TEXT" help:"Cells of a CSV file that count as empty, such as NULL or NA."`
 }
 
 // Checked is a file without errors. It must be closed.
@@ -148,7 +151,12 @@ func (s *Source) choose(env *subcommand.Env, cfg *plan.Config) (*plan.Columns, e
 	columns := &plan.Columns{
 		Command: aggregate.Messages[command.Type],
 		Stream:  s.Stream, Key: s.Key, Time: s.Time, Ignored: s.Ignore, Renamed: s.Column,
+		IDs: plan.IDFormat(s.IDs),
 	}
+	if fixed, err := timetext.Start(s.Time); err == nil {
+		columns.Time, columns.FixedTime = "", fixed
+	}
+
 	cfg.Types = []*aggregates.Type{aggregate}
 	cfg.Spec = imports.Spec{Name: aggregate.Name + "/" + command.Type, Columns: columns.Required()}
 	return columns, nil
@@ -165,9 +173,9 @@ func (s *Source) findSpec(all []imports.Spec, found *imports.Spec) error {
 		return subcommand.UsageErrorf("there is no import %q; write %s", s.Name, strings.Join(choices, ", or "))
 	}
 
-	if s.Stream != "" || s.Time != "" || len(s.Key)+len(s.Column)+len(s.Ignore) > 0 {
-		return subcommand.UsageErrorf("the import %s chooses its columns itself; --stream, --key, --time, --column "+
-			"and --ignore are for AGGREGATE/COMMAND", s.Name)
+	if s.Stream+s.Time+s.IDs != "" || len(s.Key)+len(s.Column)+len(s.Ignore) > 0 {
+		return subcommand.UsageErrorf("the import %s chooses its columns itself; --stream, --key, --time, --column, "+
+			"--ignore and --ids are for AGGREGATE/COMMAND", s.Name)
 	}
 
 	*found = all[i]
@@ -179,6 +187,7 @@ func (s *Source) options(columns []string) (options table.Options, err error) {
 		Columns:   columns,
 		Decimal:   map[string]rune{"point": '.', "comma": ','}[s.Decimal],
 		DateOrder: table.DateOrder(s.DateOrder),
+		Null:      s.Null,
 	}
 	if s.TimeZone != "" { // Without a zone, a file of refused rows keeps the one that it was read with.
 		if options.Zone, err = time.LoadLocation(s.TimeZone); err != nil {

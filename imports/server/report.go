@@ -104,6 +104,11 @@ func writeRefusals(w io.Writer, report *load.Report, refusedPath string) {
 			refusal.Line, terminal.OneLine(refusal.Code), terminal.OneLine(refusal.Message))
 	}
 
+	if report.Changed > 0 {
+		fmt.Fprintln(w, "An import cannot change a row; send a command that corrects it. If the file is the same, "+
+			"check that its flags are, too.")
+	}
+
 	if refusedPath == "" {
 		fmt.Fprintln(w, "To get all these rows as a file, repeat the import with --refused FILE.")
 		return

@@ -11,28 +11,27 @@ import (
 )
 
 // Canonical returns a function that reads a column in one spelling, for the key of a row. So 1.12.2010 and 2010-12-01
-// are the same key if the column fills a timestamp. The spelling must never change, or imported rows would take effect
-// again.
+// are the same key if the column fills a timestamp. It returns nil for a column of text. The spelling must never
+// change, or imported rows would take effect again.
 func (m *Mapping) Canonical(column string) func(*table.Row) string {
-	text := func(row *table.Row) string { return strings.TrimSpace(row.Text(column)) }
 	target := m.renamed[table.Key(column)]
 	if target == nil {
 		target = findPath(m.message.Descriptor(), column)
 	}
 	if target == nil || m.ignored[table.Key(column)] {
-		return text
+		return nil
 	}
 
 	field, parse := target.field(), m.parserOf(target)
 	switch kind := field.Kind(); {
 	case field.IsList() || field.IsMap():
-		return text
+		return nil
 	case field.Message() != nil && field.Message().FullName() == "google.protobuf.Timestamp":
 		return func(row *table.Row) string { return CanonicalTime(row, column) }
 	case kind == protoreflect.StringKind && isDecimal(target.parentIn(m.message.New()), field):
 		return func(row *table.Row) string { return withoutTrailingZeros(parse(row, column).String()) }
 	case field.Message() != nil || kind == protoreflect.StringKind || kind == protoreflect.BytesKind:
-		return text
+		return nil
 	default:
 		return func(row *table.Row) string { return spell(parse(row, column)) }
 	}

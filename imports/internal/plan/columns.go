@@ -3,6 +3,7 @@ package plan
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -15,9 +16,11 @@ import (
 // Columns describes an import without code, in which the columns of a row become the fields of one command.
 type Columns struct {
 	Command protoreflect.MessageType
-	// Stream, Key and Time name columns. The default of Key is Stream, and Time is optional.
+	// Stream, Key and Time name columns. The default of Key is Stream. Without Time, all rows have FixedTime.
 	Stream, Time string
 	Key          []string
+	FixedTime    time.Time
+	IDs          IDFormat
 	// Ignored and Renamed are those of fields.Options.
 	Ignored []string
 	Renamed map[string]string
@@ -58,7 +61,7 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 	cfg.Spec.Key = func(row *imports.Row) string {
 		parts := make([]string, len(key))
 		for i, read := range readers {
-			checkIdentifier((*table.Row)(row), key[i])
+			requireValue((*table.Row)(row), key[i])
 			parts[i] = read((*table.Row)(row))
 		}
 
@@ -72,19 +75,21 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 
 // keyReader returns the function that reads a column of the key.
 func (c Columns) keyReader(column string, mapping *fields.Mapping) func(*table.Row) string {
-	switch table.Key(column) {
-	case table.Key(c.Stream):
-		return func(row *table.Row) string { return strings.TrimSpace(row.Text(column)) }
-	case table.Key(c.Time):
+	canonical := mapping.Canonical(column)
+	switch name := table.Key(column); {
+	case name == table.Key(c.Time):
 		return func(row *table.Row) string { return fields.CanonicalTime(row, column) }
+	case name == table.Key(c.Stream) || canonical == nil:
+		return func(row *table.Row) string { return c.IDs.read(row, column) }
 	default:
-		return mapping.Canonical(column)
+		return canonical
 	}
 }
 
 func (c Columns) commandOf(row *table.Row, mapping *fields.Mapping) imports.Command {
-	checkIdentifier(row, c.Stream)
-	command := imports.Command{Stream: event.StreamIDOf(strings.TrimSpace(row.Text(c.Stream))), Body: mapping.Read(row)}
+	requireValue(row, c.Stream)
+	stream := event.StreamIDOf(c.IDs.read(row, c.Stream))
+	command := imports.Command{Stream: stream, Body: mapping.Read(row), Time: c.FixedTime}
 	if err := event.CheckStreamID(command.Stream); err != nil {
 		row.Fail(c.Stream, "%v", err)
 	}
@@ -95,7 +100,7 @@ func (c Columns) commandOf(row *table.Row, mapping *fields.Mapping) imports.Comm
 	return command
 }
 
-func checkIdentifier(row *table.Row, column string) {
+func requireValue(row *table.Row, column string) {
 	if strings.TrimSpace(row.Text(column)) == "" {
 		row.Fail(column, "it is empty, but identifies the row or its stream")
 	}

@@ -34,6 +34,7 @@ func TestIDsNeverChange(t *testing.T) {
 func TestAKeyDependsNeitherOnSpellingsNorOnTheOrderOfFlags(t *testing.T) {
 	keyOf := func(text string, key ...string) string {
 		columns := Columns{Command: (&orderv1.AddLine{}).ProtoReflect().Type(), Stream: "id", Time: "day", Key: key}
+		columns.IDs = IDsAreText
 		file, err := table.Open(strings.NewReader(text), table.Options{Columns: columns.Required()})
 		require.NoError(t, err)
 		defer file.Close()
@@ -55,4 +56,37 @@ func TestAKeyDependsNeitherOnSpellingsNorOnTheOrderOfFlags(t *testing.T) {
 		"id", "day", "price.amount", "quantity", "sku"))
 	assert.Equal(t, want, keyOf("SKU;Day;Price.Amount;Quantity;ID\n1.0;1.12.2010;2,5;1 200; 007",
 		"SKU", "Quantity", "price.amount", "day", "ID"))
+}
+
+func TestAnIDInTheFormatOfANumberIsNotGuessed(t *testing.T) {
+	read := func(format IDFormat, cell string) (string, error) {
+		file, err := table.Open(strings.NewReader("id;n\n"+cell+";1"), table.Options{Columns: []string{"id"}})
+		require.NoError(t, err)
+		defer file.Close()
+
+		for row, err := range file.Rows() {
+			require.NoError(t, err)
+			id := format.read(row, "id")
+			return id, row.Err()
+		}
+
+		return "", nil
+	}
+	expect := func(want string, format IDFormat, cell string) {
+		got, err := read(format, cell)
+		require.NoError(t, err, cell)
+		assert.Equal(t, want, got)
+	}
+
+	for _, cell := range []string{"10248.0", "10.248", "10,248", "10 248", "10.248,00"} {
+		_, err := read("", cell)
+		require.ErrorContains(t, err, "--ids=numbers", cell)
+		expect("10248", IDsAreNumbers, cell)
+		expect(cell, IDsAreText, cell)
+	}
+
+	for _, cell := range []string{"10248", "007", "1.2", "A.100", "BANK CHARGES", "10.0.0.1"} {
+		expect(cell, "", cell)
+		expect(cell, IDsAreNumbers, cell)
+	}
 }

@@ -30,6 +30,7 @@ type Options struct {
 	Encoding  encoding.Encoding // nil means UTF-8
 	Decimal   rune              // '.' or ','; with 0, the values of each column decide
 	DateOrder DateOrder
+	Null      []string // cells of CSV that stand for no value, such as NULL
 	// Zone is that of plain dates, and of times without an offset. nil means UTC, except that a file of refused rows
 	// keeps the zone of its original.
 	Zone *time.Location

@@ -127,7 +127,7 @@ func TestOpenSaysWhyItRefusesAFile(t *testing.T) {
 		"id\tn x\n1\t2 3\n":                `lacks "n", and has "id", "n x"`,
 		"[\n {\"id\":1}\n]":                "JSON array",
 		`{"id":1,"count":2}`:               `no row has the members "n"; line 1 has "id", "count"`,
-		strings.Repeat("x\n", 50) + "id,n": "the first 50 lines have no header",
+		strings.Repeat("x\n", 50) + "id,n": "none of the first 50 lines",
 	} {
 		_, err := Open(strings.NewReader(text), Options{Columns: []string{"id", "n"}})
 		assert.ErrorIs(t, err, event.ErrMalformed, text)
@@ -175,6 +175,8 @@ func TestAnUnclosedQuoteDoesNotSwallowRowsSilently(t *testing.T) {
 func TestTotalsAreToldFromData(t *testing.T) {
 	assert.Equal(t, []string{"2 a", "line 3: the row looks like a row of totals; delete it"},
 		outline(open(t, "id;n\na;1,5\nSumme:;1,5\n;\n", Options{})))
+	assert.Equal(t, []string{"2 a", "line 3: the row looks like a row of totals; delete it"},
+		outline(open(t, "id,name,n\na,lamp,6\nSumme,1 Artikel,6\n", Options{})))
 	assert.Equal(t, []string{"2 Total", "3 a"}, outline(open(t, "id,n\nTotal,1\na,2\n", Options{})))
 	assert.Equal(t, []string{"2 a", "3 Total"}, outline(open(t, "id,n\na,x\nTotal,y\n", Options{})))
 	assert.Equal(t, []string{"2 total", "3 total"}, outline(open(t, "id,n\ntotal,1\ntotal,2\n", Options{})))

@@ -118,8 +118,8 @@ func (f *File) findHeader(head string) error {
 	case best.line == 0:
 		return errorAt(0, "the file has no header with the columns %s", list(best.missing))
 	default:
-		return errorAt(0, "the first %d lines have no header: the closest is line %d, which lacks %s, and has %s",
-			headerLines, best.line, list(best.missing), list(withoutEmpty(best.names)))
+		return errorAt(0, "the header lacks %s: line %d has %s, and none of the first %d lines has more of the "+
+			"required columns", list(best.missing), best.line, list(withoutEmpty(best.names)), headerLines)
 	}
 }
 

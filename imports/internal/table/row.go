@@ -4,6 +4,7 @@ import (
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -56,6 +57,10 @@ func (r *Row) cleanCells() (isEmpty bool) {
 		text = strings.TrimSpace(text)
 		if r.header.reason >= 0 {
 			text = unescapeFormula(text)
+		}
+
+		if slices.Contains(r.file.opts.Null, text) {
+			text = ""
 		}
 
 		r.cells[i] = text

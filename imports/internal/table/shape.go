@@ -11,7 +11,7 @@ type shape struct {
 	rows     int64
 	last     int64 // the Number of the last row
 	wider    int64 // the rows with more cells than the header
-	labelled int64 // the rows that look like totals
+	labelled int64 // the rows that begin with a word such as Total
 }
 
 func (f *File) scanShape() (s shape, err error) {
@@ -21,7 +21,7 @@ func (f *File) scanShape() (s shape, err error) {
 		if len(row.cells) > len(f.header.names) {
 			s.wider++
 		}
-		if looksLikeTotals(row.cells) {
+		if afterTotalsLabel(row.cells) != nil {
 			s.labelled++
 		}
 
@@ -97,10 +97,11 @@ func (h *header) isRepeatedBy(cells []string) bool {
 	return len(seen) == len(h.columns)
 }
 
-// checkTotals refuses a row that looks like totals, if it is the last row or has empty cells. Such rows are data if
-// they are the majority, or if a Writer has written them.
+// checkTotals refuses a row with a word such as Total and a number, if it is the last row, or if it has empty cells and
+// no other text. Such rows are data if they are the majority, or if a Writer has written them.
 func (f *File) checkTotals(row *Row) error {
-	if f.header.reason >= 0 || !looksLikeTotals(row.cells) {
+	values := afterTotalsLabel(row.cells)
+	if f.header.reason >= 0 || !slices.ContainsFunc(values, isNumber) {
 		return nil
 	}
 
@@ -110,7 +111,9 @@ func (f *File) checkTotals(row *Row) error {
 	}
 
 	hasGaps := len(withoutEmpty(row.cells)) < len(f.header.columns)
-	if (hasGaps || row.place.Number == s.last) && 2*s.labelled <= s.rows {
+	hasText := slices.ContainsFunc(values, func(text string) bool { return !isNumber(text) })
+	isSubtotal := hasGaps && !hasText
+	if (isSubtotal || row.place.Number == s.last) && 2*s.labelled <= s.rows {
 		return errorAt(row.place.Line, "the row looks like a row of totals; delete it")
 	}
 
@@ -120,17 +123,18 @@ func (f *File) checkTotals(row *Row) error {
 var totalsLabel = regexp.MustCompile(`(?i)^(((grand|sub)[ -]?)?total[se]?|total g[eé]n[eé]ral|totaal|sum|suma|somme|` +
 	`(gesamt|zwischen)?(summe|ergebnis)|gesamt) ?:?$`)
 
-// looksLikeTotals reports whether the first value is a word such as Total, and all others are numbers.
-func looksLikeTotals(cells []string) bool {
+// afterTotalsLabel returns the other values of a row whose first value is a word such as Total, and otherwise nil.
+func afterTotalsLabel(cells []string) []string {
 	first := slices.IndexFunc(cells, func(text string) bool { return text != "" })
 	// The test of the first letter spares most rows the regular expression.
 	if first < 0 || !strings.Contains("tTsSgGzZeE", cells[first][:1]) || !totalsLabel.MatchString(cells[first]) {
-		return false
+		return nil
 	}
 
-	values := withoutEmpty(cells[first+1:])
-	return len(values) > 0 && !slices.ContainsFunc(values, func(text string) bool {
-		_, isNumber := parseNumber(text)
-		return !isNumber
-	})
+	return withoutEmpty(cells[first+1:])
+}
+
+func isNumber(text string) bool {
+	_, ok := parseNumber(text)
+	return ok
 }

@@ -127,6 +127,5 @@ func isFormula(text string) bool {
 		return false
 	}
 
-	_, isNumber := parseNumber(text)
-	return first != '-' || !isNumber // A spreadsheet would drop the plus of a telephone number.
+	return first != '-' || !isNumber(text) // A spreadsheet would drop the plus of a telephone number.
 }
