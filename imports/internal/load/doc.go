@@ -2,7 +2,8 @@
 //
 // [Run] takes these steps:
 //
-//  1. It waits for what an interrupted run of the import has left, and until the history has the events so far.
+//  1. It waits for what an interrupted run of the import has left, and then finds the rows that have taken effect in
+//     the history (history.go).
 //  2. It sends the commands in the order of the file (send.go). After a command that has woken a reactor, it waits for
 //     the chain of reactions (chain.go), unless the rows are independent.
 //  3. It waits for the remaining reactions, finds their dead letters (deadletters.go), and waits for the read models

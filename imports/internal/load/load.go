@@ -2,10 +2,12 @@ package load
 
 import (
 	"context"
+	"fmt"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -69,7 +71,17 @@ func (r *run) steps(ctx context.Context) error {
 	if err := reactions.settle(ctx); err != nil {
 		return err
 	}
-	if err := r.sendAll(ctx, reactions); err != nil || r.NoWait {
+
+	earlier, err := spill.NewFile("cqrsflow-import-*")
+	if err != nil {
+		return err
+	}
+	defer earlier.Discard()
+
+	if err := r.findEarlier(ctx, earlier); err != nil {
+		return fmt.Errorf("find the rows that have been imported before: %w", err)
+	}
+	if err := r.sendAll(ctx, reactions, earlier); err != nil || r.NoWait {
 		return err
 	}
 

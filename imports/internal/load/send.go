@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -46,7 +47,7 @@ type sending struct {
 
 // sendAll sends all commands, and counts their outcomes. It stops at the first command that gets none, because later
 // commands may depend on it.
-func (r *run) sendAll(ctx context.Context, reactions *chain) error {
+func (r *run) sendAll(ctx context.Context, reactions *chain, earlier *spill.File) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	s := &sending{
@@ -59,9 +60,8 @@ func (r *run) sendAll(ctx context.Context, reactions *chain) error {
 
 	var counting sync.WaitGroup
 	counting.Go(s.count)
-	if err := r.withEarlier(ctx, func(entry *plan.Entry, earlier effects) error {
-		return s.sendEntry(ctx, entry, earlier)
-	}); err != nil {
+	send := func(entry *plan.Entry, found effects) error { return s.sendEntry(ctx, entry, found) }
+	if err := r.withEarlier(earlier, send); err != nil {
 		stop(err)
 	}
 

@@ -69,20 +69,29 @@ func (p *Plan) Address(command *Command) event.Address {
 }
 
 // Entries returns the entries in the order of the file. It ends after an error.
-func (p *Plan) Entries() iter.Seq2[*Entry, error] {
-	return func(yield func(*Entry, error) bool) {
-		decoder := gob.NewDecoder(bufio.NewReader(io.NewSectionReader(p.entries, 0, math.MaxInt64)))
+func (p *Plan) Entries() iter.Seq2[*Entry, error] { return Decode[Entry](p.entries) }
+
+// EntryID is the part of an Entry that EntryIDs decodes.
+type EntryID struct{ ID string }
+
+// EntryIDs is like Entries, but faster.
+func (p *Plan) EntryIDs() iter.Seq2[*EntryID, error] { return Decode[EntryID](p.entries) }
+
+// Decode returns the values that a gob.Encoder has written to a temporary file. It ends after an error.
+func Decode[T any](file *spill.File) iter.Seq2[*T, error] {
+	return func(yield func(*T, error) bool) {
+		decoder := gob.NewDecoder(bufio.NewReader(io.NewSectionReader(file, 0, math.MaxInt64)))
 		for {
-			entry := &Entry{}
-			err := decoder.Decode(entry)
+			value := new(T)
+			err := decoder.Decode(value)
 			if errors.Is(err, io.EOF) {
 				return
 			}
 			if err != nil {
-				yield(nil, fmt.Errorf("read the checked commands: %w", err))
+				yield(nil, fmt.Errorf("read a temporary file: %w", err))
 				return
 			}
-			if !yield(entry, nil) {
+			if !yield(value, nil) {
 				return
 			}
 		}
