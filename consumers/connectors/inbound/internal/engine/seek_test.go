@@ -86,7 +86,7 @@ func TestInvalidOffsets(t *testing.T) {
 		"1=0":     "has no partition 1",
 		"0=0,0=1": "twice",
 		"0=0,":    "PARTITION=OFFSET",
-		"last":    "it must be start, end, or a time",
+		"last":    "it must be start, end, a date, or a time",
 	} {
 		f.expectRefusal(to, want)
 	}
