@@ -292,8 +292,10 @@ func FuzzRowsSurviveTheWriter(f *testing.F) {
 func BenchmarkAMillionRows(b *testing.B) {
 	const rows = 1_000_000
 	for name, format := range map[string][2]string{
-		"CSV": {"id,StockCode,Description,Quantity,InvoiceDate,UnitPrice,CustomerID,Country\n",
-			"%d,85123A,WHITE HANGING HEART,6,2010-12-01 08:26:00,2.55,17850,United Kingdom\n"},
+		"CSV": {
+			"id,StockCode,Description,Quantity,InvoiceDate,UnitPrice,CustomerID,Country\n",
+			"%d,85123A,WHITE HANGING HEART,6,2010-12-01 08:26:00,2.55,17850,United Kingdom\n",
+		},
 		"JSON": {"", `{"id":%d,"StockCode":"85123A","Description":"WHITE HANGING HEART","Quantity":6,` +
 			`"InvoiceDate":"2010-12-01T08:26:00Z","UnitPrice":2.55,"CustomerID":17850,` +
 			`"Country":"United Kingdom"}` + "\n"},
