@@ -40,6 +40,15 @@ func (r *run) findEarlier(ctx context.Context, file *spill.File) (err error) {
 		return err
 	}
 
+	var hasRunBefore bool
+	err = h.query(ctx, func() (err error) {
+		hasRunBefore, err = readstore.HasCommandsWithEvents(ctx, *r.Pool, r.Plan.IDs.Prefix())
+		return err
+	})
+	if err != nil || !hasRunBefore {
+		return err
+	}
+
 	var rows []string
 	for entry, err := range r.Plan.EntryIDs() {
 		if err == nil && len(rows) == lookupRows {
@@ -69,7 +78,11 @@ func (h *historySearch) awaitHistory(ctx context.Context) (err error) {
 
 // save writes the effects of some rows.
 func (h *historySearch) save(ctx context.Context, rows []string) error {
-	commands, err := h.lookUp(ctx, rows)
+	var commands []readstore.CommandWithEvents
+	err := h.query(ctx, func() (err error) {
+		commands, err = readstore.CommandsWithEvents(ctx, *h.Pool, rows)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -88,24 +101,24 @@ func (h *historySearch) save(ctx context.Context, rows []string) error {
 	return nil
 }
 
-// lookUp returns the commands of some rows that have appended events. A crash or a failover of PostgreSQL can set the
-// history back, so the result counts only if the history is still complete afterwards.
-func (h *historySearch) lookUp(ctx context.Context, rows []string) (found []readstore.CommandWithEvents, err error) {
+// query calls read, which queries the history. A crash or a failover of PostgreSQL can set the history back, so query
+// repeats the call unless the history is still complete afterwards.
+func (h *historySearch) query(ctx context.Context, read func() error) error {
 	for {
 		var current readstore.EventOffsets
-		err = retry(ctx, func() (err error) {
-			if found, err = readstore.CommandsWithEvents(ctx, *h.Pool, rows); err == nil {
+		err := retry(ctx, func() (err error) {
+			if err = read(); err == nil {
 				current, err = readstore.ReadEventOffsets(ctx, *h.Pool, readstore.HistoryModel.Name)
 			}
 
 			return err
 		})
 		if err != nil || current.Covers(h.reached) {
-			return found, err
+			return err
 		}
 
 		if err := h.awaitHistory(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
 }

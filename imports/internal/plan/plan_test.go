@@ -17,10 +17,10 @@ import (
 func TestIDsNeverChange(t *testing.T) {
 	ids := IDsOf("invoices")
 	row := ids.OfRow("536365")
-	assert.Equal(t, "once:f5ecd2e5-22f5-5513-83be-f971bcdff777", row)
+	assert.Equal(t, "once:491dab.f5ecd2e5-22f5-5513-83be-f971bcdff777", row)
 
 	command := ids.OfCommand(row, "order.v1.PlaceOrder", 99_999)
-	assert.Equal(t, row+".491dab.39c75d.99999", command)
+	assert.Equal(t, row+".39c75d.99999", command)
 	require.NoError(t, wire.CheckCommandID(command))
 
 	found, isOwn := ids.RowOf(command)

@@ -32,6 +32,15 @@ func CommandsWithEvents(ctx context.Context, db pg.DB, firstIDs []string) ([]Com
 	return commands, StoreError(ctx, "find the commands that have taken effect", err)
 }
 
+// HasCommandsWithEvents reports whether CommandsWithEvents would find anything for an ID.
+func HasCommandsWithEvents(ctx context.Context, db pg.DB, firstID string) (exists bool, err error) {
+	// The order makes PostgreSQL use the index, even if it expects many matches.
+	err = db.QueryRow(ctx, `SELECT count(*) > 0 FROM (SELECT FROM {views}.all_history_events_with_deleted
+		WHERE causation_id >= $1::text AND causation_id < $1::text || '/' ORDER BY causation_id LIMIT 1) AS first`,
+		firstID).Scan(&exists)
+	return exists, StoreError(ctx, "find the commands that have taken effect", err)
+}
+
 // EffectiveCommands returns the streams of the result of CommandsWithEvents, by the ID of the command.
 func EffectiveCommands(ctx context.Context, db pg.DB, firstIDs []string) (map[string][]event.Address, error) {
 	commands, err := CommandsWithEvents(ctx, db, firstIDs)
