@@ -49,10 +49,16 @@ func (p preview) write(w io.Writer) {
 	}
 	if len(p.Outward) == 0 {
 		fmt.Fprintln(w, "No subscriber and no outbound topic handles the events.")
-		return
 	}
 
-	fmt.Fprintf(w, "The events may reach other systems through: %s.\n", strings.Join(p.Outward, ", "))
+	p.writeOutward(w)
+}
+
+// writeOutward names the consumers that may pass the events to other systems, if there are any.
+func (p preview) writeOutward(w io.Writer) {
+	if len(p.Outward) > 0 {
+		fmt.Fprintf(w, "The events may reach other systems through: %s.\n", strings.Join(p.Outward, ", "))
+	}
 }
 
 // writeReport writes a report for people. refusedPath is the file with the refused rows, or empty.

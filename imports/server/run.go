@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -54,9 +53,7 @@ func (c *Checked) Run(ctx context.Context, system System, display *progress.Disp
 func (c *Checked) run(
 	ctx context.Context, system System, display *progress.Display, opts options,
 ) (load.Report, error) {
-	if outward := c.preview().Outward; len(outward) > 0 {
-		fmt.Fprintf(display, "The events may reach other systems through: %s.\n", strings.Join(outward, ", "))
-	}
+	c.preview().writeOutward(display)
 
 	shown := &observer{
 		display: display,

@@ -29,28 +29,22 @@ func copyText(w io.Writer, r io.Reader, enc encoding.Encoding) (size int64, err 
 		return 0, readError(err)
 	}
 
-	text := textfile.NewReader(content, enc)
+	text := textfile.NewLineFeedReader(content, enc)
 	out := bufio.NewWriterSize(w, bufferBytes)
 	buffer := make([]byte, bufferBytes)
-	previous := byte('\n')
+	lastByte := byte('\n')
 	for isLast := false; !isLast; {
 		n, err := text.Read(buffer)
-		if isLast = errors.Is(err, io.EOF); err != nil && !isLast {
+		isLast = errors.Is(err, io.EOF)
+		if err != nil && !isLast {
 			return 0, readError(err)
 		}
 
 		chunk := buffer[:n]
-		if previous == '\r' { // A CRLF can span two reads.
-			chunk = bytes.TrimPrefix(chunk, []byte("\n"))
-		}
 		if n > 0 {
-			previous = buffer[n-1]
+			lastByte = chunk[n-1]
 		}
-		if bytes.IndexByte(chunk, '\r') >= 0 {
-			chunk = bytes.ReplaceAll(chunk, []byte("\r\n"), []byte("\n"))
-			chunk = bytes.ReplaceAll(chunk, []byte("\r"), []byte("\n"))
-		}
-		if isLast && previous != '\n' && previous != '\r' {
+		if isLast && lastByte != '\n' {
 			chunk = append(chunk, '\n')
 		}
 

@@ -3,12 +3,14 @@ package textfile
 import (
 	"bufio"
 	"io"
+
+	"golang.org/x/text/encoding"
 )
 
 // NewScanner returns a scanner of the lines of r, which it decodes like [Decode]. It never returns a line that an error
 // has cut short.
 func NewScanner(r io.Reader) *bufio.Scanner {
-	lines := bufio.NewScanner(&lineFeedReader{text: NewReader(r, nil)})
+	lines := bufio.NewScanner(NewLineFeedReader(r, nil))
 	lines.Split(func(data []byte, atEOF bool) (advance int, line []byte, err error) {
 		return bufio.ScanLines(data, atEOF && lines.Err() == nil)
 	})
@@ -16,7 +18,11 @@ func NewScanner(r io.Reader) *bufio.Scanner {
 	return lines
 }
 
-// lineFeedReader converts the line ends CRLF and CR to LF.
+// NewLineFeedReader is like [NewReader], but also converts the line ends CRLF and CR to LF.
+func NewLineFeedReader(r io.Reader, enc encoding.Encoding) io.Reader {
+	return &lineFeedReader{text: NewReader(r, enc)}
+}
+
 type lineFeedReader struct {
 	text     io.Reader
 	previous byte

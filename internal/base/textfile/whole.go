@@ -12,7 +12,7 @@ import (
 // line ends to LF, because some parsers know no other. The only error is an [*InvalidUTF8Error].
 func Decode(content []byte) ([]byte, error) {
 	text := bytes.NewBuffer(make([]byte, 0, len(content)+bytes.MinRead))
-	if _, err := text.ReadFrom(&lineFeedReader{text: NewReader(bytes.NewReader(content), nil)}); err != nil {
+	if _, err := text.ReadFrom(NewLineFeedReader(bytes.NewReader(content), nil)); err != nil {
 		return nil, err
 	}
 
