@@ -84,8 +84,8 @@ linters:
       rules:
         1-event:
           list-mode: strict
-          files: ["${config-path}/event/*.go", "${config-path}/internal/security/secret/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/internal/base/hidden, github.com/cqrsflow/cqrsflow/internal/wire/maxsize]
+          files: ["${config-path}/event/*.go", "${config-path}/internal/base/secret/*.go", "!$test"]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/internal/base/hidden, github.com/cqrsflow/cqrsflow/internal/base/maxsize]
         1-principal:
           list-mode: strict
           files: ["${config-path}/event/principal/*.go", "!$test"]
@@ -96,10 +96,10 @@ linters:
           allow:
             - $gostd
             - github.com/cqrsflow/cqrsflow/event
-            - github.com/cqrsflow/cqrsflow/internal/aggregates
-            - github.com/cqrsflow/cqrsflow/internal/protobuf/personal
-            - github.com/cqrsflow/cqrsflow/internal/protobuf/prepared
-            - github.com/cqrsflow/cqrsflow/internal/wire
+            - github.com/cqrsflow/cqrsflow/internal/model/aggregates
+            - github.com/cqrsflow/cqrsflow/internal/model/personal
+            - github.com/cqrsflow/cqrsflow/internal/model/prepared
+            - github.com/cqrsflow/cqrsflow/internal/model/wire
             - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1
             - google.golang.org/protobuf
         2-topology:
@@ -111,7 +111,7 @@ linters:
             - github.com/cqrsflow/cqrsflow/internal/base/backoff
             - github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient
             - github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog
-            - github.com/cqrsflow/cqrsflow/internal/wire
+            - github.com/cqrsflow/cqrsflow/internal/model/wire
             - github.com/twmb/franz-go
         3-domain:
           list-mode: strict
@@ -122,7 +122,7 @@ linters:
             - github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas
             - github.com/cqrsflow/cqrsflow/decider$
             - github.com/cqrsflow/cqrsflow/event
-            - github.com/cqrsflow/cqrsflow/internal/wire
+            - github.com/cqrsflow/cqrsflow/internal/model/wire
             - github.com/cqrsflow/cqrsflow/schemas
             - gonum.org/v1/gonum/mathext
             - google.golang.org/protobuf
@@ -169,7 +169,8 @@ linters:
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the write side and the read side meet only in the log"}
         4-below-the-stages:
-          files: ["${config-path}/internal/**", "${config-path}/schemas/**", "!${config-path}/internal/app/**", "!${config-path}/internal/testkit/**", "!$test"]
+          files: ["${config-path}/internal/**", "${config-path}/schemas/**", "!${config-path}/internal/app/**",
+            "!${config-path}/internal/backup/**", "!${config-path}/internal/cmdline/**", "!${config-path}/internal/testkit/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: below internal, only the assembly and test support import a stage"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers, desc: "rule 4: below internal, only the assembly and test support import a stage"}
@@ -180,6 +181,8 @@ linters:
             # The assembly.
             - "!${config-path}/*.go"
             - "!${config-path}/internal/app/**"
+            - "!${config-path}/internal/backup/**"
+            - "!${config-path}/internal/cmdline/**"
             - "!${config-path}/cli/**"
             - "!${config-path}/imports/server/**"
             # The features.
@@ -238,9 +241,9 @@ linters:
             - {pkg: github.com/cqrsflow/cqrsflow/variants, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/devserver, desc: "rule 5: the core imports no feature"}
         6-cedar:
-          files: ["**/*.go", "!${config-path}/internal/security/policy/*.go", "!$test"]
+          files: ["**/*.go", "!${config-path}/internal/access/policy/*.go", "!$test"]
           deny:
-            - {pkg: github.com/cedar-policy/cedar-go, desc: "rule 6: only internal/security/policy imports Cedar"}
+            - {pkg: github.com/cedar-policy/cedar-go, desc: "rule 6: only internal/access/policy imports Cedar"}
         6-pebble:
           files: ["**/*.go", "!${config-path}/producer/internal/processor/internal/store/*.go",
             "!${config-path}/producer/internal/processor/disk_test.go", "!${config-path}/variants/compare/internal/replay/*.go",
@@ -257,26 +260,15 @@ linters:
             - {pkg: github.com/elastic/go-elasticsearch/v8$, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
             - {pkg: github.com/elastic/go-elasticsearch/v8/typedapi, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
             - {pkg: github.com/elastic/go-elasticsearch/v8/esutil, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
-        7-below-engines:
-          files: ["${config-path}/internal/aggregates/**", "${config-path}/internal/base/**", "${config-path}/internal/config/**", "${config-path}/internal/consumerinfo/**",
-            "${config-path}/internal/kafka/**", "${config-path}/internal/pg/**", "${config-path}/internal/protobuf/**", "${config-path}/internal/readmodel/**",
-            "${config-path}/internal/security/**", "${config-path}/internal/telemetry/**", "${config-path}/internal/wire/**", "!$test"]
-          deny:
-            - {pkg: github.com/cqrsflow/cqrsflow/cli, desc: "rule 7: the packages below the engines import nothing above them"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/app, desc: "rule 7: the packages below the engines import nothing above them"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/deployment, desc: "rule 7: the packages below the engines import nothing above them"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/http/api$, desc: "rule 7: the packages below the engines import nothing above them"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/http/documents, desc: "rule 7: the packages below the engines import nothing above them"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/http/routeapi, desc: "rule 7: the packages below the engines import nothing above them"}
         7-engines:
           files: ["${config-path}/consumers/internal/**", "${config-path}/consumers/elasticsearch/internal/**", "!${config-path}/consumers/internal/admin/**",
             "!${config-path}/consumers/internal/httpapi/**", "!${config-path}/consumers/internal/monitor/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/cli, desc: "rule 7: an engine imports nothing above it"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/app, desc: "rule 7: an engine imports nothing above it"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/deployment, desc: "rule 7: an engine imports nothing above it"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/process, desc: "rule 7: an engine imports nothing above it"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/http, desc: "rule 7: an engine imports nothing above it"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/security/authn, desc: "rule 7: an engine imports nothing above it"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/access/authn, desc: "rule 7: an engine imports nothing above it"}
   exclusions:
     generated: strict
     rules:

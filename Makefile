@@ -58,9 +58,10 @@ test:
 
 # The packages that start goroutines.
 RACE_PACKAGES = ./auth/accounts/... ./consumers/... ./extras/embedded/... ./extras/personaldata/... ./gateway/... \
-	./internal/app/... ./internal/base/lifecycle ./internal/base/usercode ./internal/config/datadir \
-	./internal/deployment ./internal/devserver/... ./internal/http/... ./internal/kafka/txn ./internal/readmodel/... \
-	./internal/security/... ./internal/telemetry/... ./producer/... ./query/... ./topology ./variants/compare/...
+	./internal/access/... ./internal/app/... ./internal/backup ./internal/base/lifecycle ./internal/base/secret \
+	./internal/base/tracing ./internal/cmdline ./internal/config/datadir ./internal/devserver/... ./internal/http/... \
+	./internal/kafka/txn ./internal/model/usercode ./internal/process ./internal/readmodel/... \
+	./producer/... ./query/... ./topology ./variants/compare/...
 
 # integration/application runs whole applications on embedded servers. The other packages run only their tests without
 # servers.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 )
@@ -55,5 +54,5 @@ func Compose(c Composite) Part {
 		r.Parts = append(r.Parts, compose.Part(p))
 	}
 
-	return program.PartOf(catalog.Entry{Composite: &r})
+	return program.PartOf(program.Entry{Composite: &r})
 }

@@ -37,9 +37,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/part"
 	"github.com/cqrsflow/cqrsflow/query"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
@@ -54,7 +53,7 @@ type Part = part.Part
 
 // Aggregate adds an aggregate type. If the aggregate is invalid, [New] returns an error.
 func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOption) Part {
-	var p catalog.Entry
+	var p program.Entry
 	p.Type, p.Err = aggregates.TypeOf(a)
 	for _, o := range options {
 		o.apply(&p)
@@ -64,7 +63,7 @@ func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOpt
 }
 
 // AggregateOption is an option of [Aggregate], such as [List].
-type AggregateOption struct{ apply func(*catalog.Entry) }
+type AggregateOption struct{ apply func(*program.Entry) }
 
 // List adds a list of the aggregate's streams, with their states as clients see them (see [decider.View]). For tickets,
 // it adds GET /v1/tickets, GET /v1/tickets/{id}, and the SQL view "tickets" in PostgreSQL. The SQL view has the columns
@@ -85,7 +84,7 @@ type AggregateOption struct{ apply func(*catalog.Entry) }
 // Policies for the action "tickets.read" decide which rows a caller may see. They can restrict users to the rows to
 // which these users are related (see [decider.Relation]).
 func List(fields ...string) AggregateOption {
-	return AggregateOption{func(p *catalog.Entry) { p.Options.List = append([]string{}, fields...) }}
+	return AggregateOption{func(p *program.Entry) { p.Options.List = append([]string{}, fields...) }}
 }
 
 // Search adds full-text search to the [List]. The parameter ?q= finds words, phrases and prefixes in the stream IDs and
@@ -95,7 +94,7 @@ func List(fields ...string) AggregateOption {
 //
 // Without fields, all string fields are searched. Raise the [ListVersion] when the searched fields change.
 func Search(fields ...string) AggregateOption {
-	return AggregateOption{func(p *catalog.Entry) {
+	return AggregateOption{func(p *program.Entry) {
 		p.Options.Search = append([]string{}, fields...)
 		if p.Options.List == nil {
 			p.Options.List = []string{}
@@ -115,7 +114,7 @@ func Search(fields ...string) AggregateOption {
 //
 // If n is out of range, or the aggregate has no list, [New] returns an error.
 func ListVersion(n int) AggregateOption {
-	return AggregateOption{func(p *catalog.Entry) { p.Options.Version = &n }}
+	return AggregateOption{func(p *program.Entry) { p.Options.Version = &n }}
 }
 
 // PublicList lets callers without a login reach the [List] and its items, also as live queries. It does not open
@@ -128,7 +127,7 @@ func ListVersion(n int) AggregateOption {
 // With [Tenants], a caller without a login selects any tenant with the parameter "tenant". If the aggregate has no
 // list, [New] returns an error.
 func PublicList(personalFields ...string) AggregateOption {
-	return AggregateOption{func(p *catalog.Entry) {
+	return AggregateOption{func(p *program.Entry) {
 		p.Options.Public = true
 		p.Options.PublicFields = personalFields
 	}}
@@ -145,8 +144,8 @@ func PublicList(personalFields ...string) AggregateOption {
 // "deadline_unchanged". A command that appends no events is sent again within a minute. The "api" role sends the
 // command, with the principal "service:react".
 func Deadline(field string, command proto.Message) AggregateOption {
-	return AggregateOption{func(p *catalog.Entry) {
-		p.Deadlines = append(p.Deadlines, catalog.Deadline{Field: field, Command: command})
+	return AggregateOption{func(p *program.Entry) {
+		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})
 	}}
 }
 
@@ -154,13 +153,13 @@ func Deadline(field string, command proto.Message) AggregateOption {
 // limits as the built-in queries.
 func Query[T any](s query.Spec[T]) Part {
 	o := queryserver.OperationOf(s)
-	return program.PartOf(catalog.Entry{Query: &o})
+	return program.PartOf(program.Entry{Query: &o})
 }
 
 // Policies adds Cedar policies for the application's parts to the built-in policies. A folder of policies (the setting
 // policy.dir) replaces both these policies and the built-in ones. If a policy contains a mistake, the application fails
 // to start. Run `policy check` to find mistakes beforehand.
-func Policies(text string) Part { return program.PartOf(catalog.Entry{Policies: text}) }
+func Policies(text string) Part { return program.PartOf(program.Entry{Policies: text}) }
 
 // Tenants adds multi-tenancy. Every stream belongs to a tenant, unless its aggregate is [decider.Shared]. The same ID
 // in two tenants names two different streams.
@@ -172,7 +171,7 @@ func Policies(text string) Part { return program.PartOf(catalog.Entry{Policies: 
 // Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see projection.Spec) stay within
 // the tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics
 // already exist. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/tenants.md for details.
-func Tenants() Part { return program.PartOf(catalog.Entry{Tenants: true}) }
+func Tenants() Part { return program.PartOf(program.Entry{Tenants: true}) }
 
 // Removed declares that the aggregate types, reactors, subscribers or outbound topics with these names are
 // missing on purpose, and were not renamed. Their data is neither deleted nor read. Keep the declaration in later
@@ -182,9 +181,9 @@ func Tenants() Part { return program.PartOf(catalog.Entry{Tenants: true}) }
 // fails to start if it lacks an aggregate type that has events, or if it lacks one of the other parts and has a new
 // part of the same kind. A rollback needs no declaration. See
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/schema-evolution.md for how to rename a part.
-func Removed(names ...string) Part { return program.PartOf(catalog.Entry{Removed: names}) }
+func Removed(names ...string) Part { return program.PartOf(program.Entry{Removed: names}) }
 
 // ProtoFiles adds the comments of all .proto files in schemas to the API documentation. The files are needed because
 // generated Go code does not provide the comments at run time. The application fails to start if a .proto file no
 // longer matches the Go code that was generated from it.
-func ProtoFiles(schemas fs.FS) Part { return program.PartOf(catalog.Entry{Schema: schemas}) }
+func ProtoFiles(schemas fs.FS) Part { return program.PartOf(program.Entry{Schema: schemas}) }

@@ -6,7 +6,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
@@ -53,5 +52,5 @@ func Prepare[C proto.Message](fill func(ctx context.Context, stream event.Stream
 		}
 	}
 
-	return program.PartOf(catalog.Entry{Prepare: &f})
+	return program.PartOf(program.Entry{Prepare: &f})
 }

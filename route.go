@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 )
@@ -57,7 +56,7 @@ func Route(pattern string, handler RouteHandler, options ...RouteOption) Part {
 		option.apply(&route)
 	}
 
-	return program.PartOf(catalog.Entry{Route: &route})
+	return program.PartOf(program.Entry{Route: &route})
 }
 
 // Public opens a [Route] to everyone, for example for a webhook. cqrsflow ignores the request's credentials and its

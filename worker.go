@@ -3,7 +3,6 @@ package cqrsflow
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
@@ -18,10 +17,10 @@ import (
 // context.WithoutCancel(ctx). After that, the App stops without the worker, and [App.Run] returns an error that names
 // the worker.
 func Worker(name string, run func(ctx context.Context, app *App) error) Part {
-	worker := catalog.Worker{Name: name}
+	worker := program.Worker{Name: name}
 	if run != nil {
 		worker.Run = func(ctx context.Context) error { return run(ctx, FromContext(ctx)) }
 	}
 
-	return program.PartOf(catalog.Entry{Worker: &worker})
+	return program.PartOf(program.Entry{Worker: &worker})
 }

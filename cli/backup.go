@@ -11,10 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/backup"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -22,16 +21,16 @@ import (
 const identityKeys = "identity.keys"
 
 type backupCmd struct {
-	subcommand.OutputFlags
-	Dir             string              `arg:"" type:"path" help:"Backup directory. If it already contains a backup, an increment with the new events is added."`
-	Verify          bool                `help:"Only verify the files and list the increments. Needs no server."`
-	Final           bool                `help:"The last backup before a migration. All roles must be stopped. Closes the commands topics until 'topology apply --reopen', and exits with 1 if a restore would lose unfinished work."`
-	Without         []string            `name:"without-aggregate" placeholder:"TYPE" help:"Skip the topics of an aggregate type or boundary that was removed from this program."`
-	KeyFile         string              `type:"path" placeholder:"FILE" help:"File for the keys of personal data, outside the backup directory. Each backup replaces it. Required if the program has personal data. With --verify, the file is checked, too."`
-	WithoutKeyFile  bool                `help:"Do not save the keys of personal data, because they are saved in another way."`
-	AccountsFile    string              `type:"path" placeholder:"FILE" help:"File for the user accounts, outside the backup directory. Each backup replaces it. The default is the directory's path followed by .accounts."`
-	WithoutAccounts bool                `help:"Do not save or verify the user accounts."`
-	Settings        subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Dir             string           `arg:"" type:"path" help:"Backup directory. If it already contains a backup, an increment with the new events is added."`
+	Verify          bool             `help:"Only verify the files and list the increments. Needs no server."`
+	Final           bool             `help:"The last backup before a migration. All roles must be stopped. Closes the commands topics until 'topology apply --reopen', and exits with 1 if a restore would lose unfinished work."`
+	Without         []string         `name:"without-aggregate" placeholder:"TYPE" help:"Skip the topics of an aggregate type or boundary that was removed from this program."`
+	KeyFile         string           `type:"path" placeholder:"FILE" help:"File for the keys of personal data, outside the backup directory. Each backup replaces it. Required if the program has personal data. With --verify, the file is checked, too."`
+	WithoutKeyFile  bool             `help:"Do not save the keys of personal data, because they are saved in another way."`
+	AccountsFile    string           `type:"path" placeholder:"FILE" help:"File for the user accounts, outside the backup directory. Each backup replaces it. The default is the directory's path followed by .accounts."`
+	WithoutAccounts bool             `help:"Do not save or verify the user accounts."`
+	Settings        cmdline.Settings `embed:""`
 }
 
 // incrementReport describes an increment in the output of the subcommand backup.
@@ -42,15 +41,15 @@ type incrementReport struct {
 }
 
 func newBackupCmd(prog *program.Program) backupCmd {
-	return backupCmd{Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", identityKeys)}
+	return backupCmd{Settings: cmdline.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", identityKeys)}
 }
 
-func (c *backupCmd) Run(env *subcommand.Env) error {
+func (c *backupCmd) Run(env *cmdline.Env) error {
 	if c.Final && c.Verify {
-		return subcommand.UsageError{Err: errors.New("give either --final or --verify")}
+		return cmdline.UsageError{Err: errors.New("give either --final or --verify")}
 	}
 
-	steps := progress.New(env.Stderr).Steps()
+	steps := cmdline.NewDisplay(env.Stderr).Steps()
 	defer steps.End()
 
 	increments, err := c.takeOrVerify(env, steps)
@@ -64,12 +63,12 @@ func (c *backupCmd) Run(env *subcommand.Env) error {
 		fmt.Fprintln(w, "INCREMENT\tTAKEN\tEVENTS\tBYTES")
 		for _, increment := range increments {
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", increment.Number, increment.Taken.Format(time.RFC3339),
-				progress.Count(increment.Events), progress.Count(increment.Bytes))
+				cmdline.Count(increment.Events), cmdline.Count(increment.Bytes))
 		}
 
 		if keys := latest.KeyFile; keys != nil {
 			fmt.Fprintf(w, "The key file %s has %s live, %s erased and %s lost keys.\n",
-				keys.Path, progress.Count(keys.Live), progress.Count(keys.Erased), progress.Count(keys.Lost))
+				keys.Path, cmdline.Count(keys.Live), cmdline.Count(keys.Erased), cmdline.Count(keys.Lost))
 		} else if c.Verify && env.Program.KeyBackup() != nil {
 			fmt.Fprintln(w, "The keys of personal data were not checked; add --key-file to check them.")
 		}
@@ -104,14 +103,14 @@ func printGaps(w io.Writer, increment backup.Increment) {
 	}
 }
 
-func (c *backupCmd) system(env *subcommand.Env, settings *config.Settings, steps *progress.Steps) backup.System {
+func (c *backupCmd) system(env *cmdline.Env, settings *config.Settings, steps *cmdline.Steps) backup.System {
 	system := backupSystem(env, settings, steps, backup.KeyOptions{File: c.KeyFile, WithoutFile: c.WithoutKeyFile})
 	system.Accounts = backup.AccountsOptions{File: c.AccountsFile, Without: c.WithoutAccounts}
 	return system
 }
 
 // takeOrVerify returns the new increment or, with --verify, all increments of the backup.
-func (c *backupCmd) takeOrVerify(env *subcommand.Env, steps *progress.Steps) ([]incrementReport, error) {
+func (c *backupCmd) takeOrVerify(env *cmdline.Env, steps *cmdline.Steps) ([]incrementReport, error) {
 	if c.Verify {
 		return c.verify(env, steps)
 	}
@@ -120,7 +119,7 @@ func (c *backupCmd) takeOrVerify(env *subcommand.Env, steps *progress.Steps) ([]
 	return []incrementReport{increment}, err
 }
 
-func (c *backupCmd) verify(env *subcommand.Env, steps *progress.Steps) (reports []incrementReport, err error) {
+func (c *backupCmd) verify(env *cmdline.Env, steps *cmdline.Steps) (reports []incrementReport, err error) {
 	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return nil, err
@@ -147,7 +146,7 @@ func (c *backupCmd) verify(env *subcommand.Env, steps *progress.Steps) (reports 
 // take adds an increment to the backup, and replaces the accounts file. It reads from the configured servers. If none
 // are configured, it reads from the embedded servers of `cqrsflow dev`, and starts these servers if they are not
 // running.
-func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (taken incrementReport, err error) {
+func (c *backupCmd) take(env *cmdline.Env, steps *cmdline.Steps) (taken incrementReport, err error) {
 	settings, stop, err := c.Settings.FindOrStart(env, "backup", "kafka.brokers")
 	if err != nil {
 		return incrementReport{}, err
@@ -161,7 +160,7 @@ func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (taken incr
 
 	system := c.system(env, settings, steps)
 	if taken.Increment, err = take(env.Ctx, system, c.Dir, c.Without...); err != nil {
-		return taken, subcommand.WithKafkaHint(explainInterruption(err))
+		return taken, cmdline.WithKafkaHint(explainInterruption(err))
 	}
 
 	taken.AccountsFile, err = backup.SaveAccounts(env.Ctx, system, c.Dir)
@@ -180,7 +179,7 @@ func explainInterruption(err error) error {
 
 // backupSystem returns the description of the system for package backup. Progress and warnings appear in steps.
 func backupSystem(
-	env *subcommand.Env, settings *config.Settings, steps *progress.Steps, keys backup.KeyOptions,
+	env *cmdline.Env, settings *config.Settings, steps *cmdline.Steps, keys backup.KeyOptions,
 ) backup.System {
 	onlyWarnings := &slog.HandlerOptions{Level: slog.LevelWarn}
 	return backup.System{
@@ -211,7 +210,7 @@ func (f restoreFlags) keyOptions() backup.KeyOptions {
 // options validates the flags, and returns the options for restoring the backup at path.
 func (f restoreFlags) options(path string) (backup.Options, error) {
 	if f.Increment < 0 {
-		return backup.Options{}, subcommand.UsageError{
+		return backup.Options{}, cmdline.UsageError{
 			Err: fmt.Errorf("--increment is %d; increments are counted from 1", f.Increment),
 		}
 	}
@@ -227,22 +226,22 @@ func (f restoreFlags) options(path string) (backup.Options, error) {
 }
 
 type restoreCmd struct {
-	subcommand.OutputFlags
+	cmdline.OutputFlags
 	restoreFlags
-	Path            string              `arg:"" type:"path" help:"A backup directory, or the events of another event store as a JSON Lines file or a directory of such files."`
-	EmptyReadModels bool                `help:"Empty the read models in PostgreSQL that were built from the previous log, so that they are rebuilt. User accounts are kept."`
-	WithoutAccounts bool                `help:"Do not restore the user accounts."`
-	Settings        subcommand.Settings `embed:""`
+	Path            string           `arg:"" type:"path" help:"A backup directory, or the events of another event store as a JSON Lines file or a directory of such files."`
+	EmptyReadModels bool             `help:"Empty the read models in PostgreSQL that were built from the previous log, so that they are rebuilt. User accounts are kept."`
+	WithoutAccounts bool             `help:"Do not restore the user accounts."`
+	Settings        cmdline.Settings `embed:""`
 }
 
 func newRestoreCmd(prog *program.Program) restoreCmd {
 	return restoreCmd{
-		Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
+		Settings: cmdline.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
 			"Schemas", "personaldata", identityKeys, "Operator"),
 	}
 }
 
-func (c *restoreCmd) Run(env *subcommand.Env) error {
+func (c *restoreCmd) Run(env *cmdline.Env) error {
 	options, err := c.options(c.Path)
 	if err != nil {
 		return err
@@ -254,18 +253,18 @@ func (c *restoreCmd) Run(env *subcommand.Env) error {
 	}
 
 	if err := settings.RequireKeys("restore", "kafka.brokers"); err != nil {
-		return subcommand.UsageError{
+		return cmdline.UsageError{
 			Err: fmt.Errorf("%w\nOn this machine, use `dev --restore %s`, with the same flags", err, c.Path),
 		}
 	}
 
-	ctx, err := subcommand.WithAuthor(env.Ctx, "restore", settings.Operator.By)
+	ctx, err := cmdline.WithAuthor(env.Ctx, "restore", settings.Operator.By)
 	if err != nil {
 		return err
 	}
 
 	options.EmptyReadModels = c.EmptyReadModels
-	steps := progress.New(env.Stderr).Steps()
+	steps := cmdline.NewDisplay(env.Stderr).Steps()
 	system := backupSystem(env, settings, steps, c.keyOptions())
 	system.Accounts = backup.AccountsOptions{File: c.AccountsFile, Without: c.WithoutAccounts}
 	restorer := backup.NewRestorer(system, options)
@@ -295,9 +294,9 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 		return
 	}
 
-	fmt.Fprintf(w, "Restored and compared %s events", progress.Count(restored.Events))
+	fmt.Fprintf(w, "Restored and compared %s events", cmdline.Count(restored.Events))
 	if restored.LeftOut > 0 {
-		fmt.Fprintf(w, "; %s are left out", progress.Count(restored.LeftOut))
+		fmt.Fprintf(w, "; %s are left out", cmdline.Count(restored.LeftOut))
 	}
 
 	fmt.Fprintln(w, ".")
@@ -307,7 +306,7 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 	if restored.Encrypted > 0 {
 		fmt.Fprintf(w, "Encrypted the personal fields of %s events. They are still clear text in the source of this "+
 			"restore, and in the former system's topics, database, search index, local stores and backups. Delete "+
-			"these once the new system has a backup.\n", progress.Count(restored.Encrypted))
+			"these once the new system has a backup.\n", cmdline.Count(restored.Encrypted))
 	}
 
 	for _, note := range restored.Notes {
@@ -330,7 +329,7 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 func printConsumers(w io.Writer, restored *backup.Restored) {
 	for _, name := range slices.Sorted(maps.Keys(restored.Pending)) {
 		fmt.Fprintf(w, "The consumer %s will handle %s events that it had not finished at the backup.\n",
-			name, progress.Count(restored.Pending[name]))
+			name, cmdline.Count(restored.Pending[name]))
 	}
 
 	if len(restored.Pending) > 0 {
@@ -342,7 +341,7 @@ func printConsumers(w io.Writer, restored *backup.Restored) {
 		fmt.Fprintf(
 			w, "Warning: the backup has no progress of %s, which will handle all its %s events from the start. "+
 				"If it has run before, also under another name, these are repeats.\n",
-			name, progress.Count(restored.FromStart[name]))
+			name, cmdline.Count(restored.FromStart[name]))
 	}
 
 	for _, name := range restored.MissingConsumers {
@@ -355,12 +354,12 @@ func printExclusions(w io.Writer, exclusions backup.Exclusions) {
 	if exclusions.Anonymized > 0 {
 		fmt.Fprintf(
 			w, "Removed the tenant's principals and IDs from %s events in shared streams; their data is unchanged.\n",
-			progress.Count(exclusions.Anonymized))
+			cmdline.Count(exclusions.Anonymized))
 	}
 
 	if exclusions.Mentions > 0 {
 		fmt.Fprintf(w, "Warning: %s events in shared streams have the tenant's name in their data or stream ID, "+
 			"such as in %s.\n",
-			progress.Count(exclusions.Mentions), strings.Join(exclusions.MentionedIn, ", "))
+			cmdline.Count(exclusions.Mentions), strings.Join(exclusions.MentionedIn, ", "))
 	}
 }

@@ -5,18 +5,17 @@ import (
 
 	importserver "github.com/cqrsflow/cqrsflow/imports/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
-// These constants choose the defaults in subcommand.Settings.Load. Only `cqrsflow dev` uses devDefaults.
+// These constants choose the defaults in cmdline.Settings.Load. Only `cqrsflow dev` uses devDefaults.
 const (
 	standardDefaults = false
 	devDefaults      = true
 )
 
 // commandLine defines the cqrsflow command-line tool.
-var commandLine = tool.Tool{
+var commandLine = cmdline.Tool{
 	Name:        "cqrsflow",
 	Description: "CQRS and event sourcing on Kafka.",
 	Grammar:     grammar,
@@ -38,7 +37,7 @@ type cli struct {
 
 	Migrate migrateCmd `cmd:"" group:"Run" help:"Prepare an upgrade or a rollback to this program: create its topics and build its read models, while the previous release keeps running. Takes the settings of serve."`
 
-	Publish  subcommand.Publish   `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is refused."`
+	Publish  cmdline.Publish      `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is refused."`
 	Import   importserver.Command `cmd:"" group:"Streams" help:"Import a CSV or JSON Lines file as commands. Exits with 1 if a row is refused, or a saga fails."`
 	Stream   streamCmd            `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
 	Refusals refusalsCmd          `cmd:"" group:"Streams" help:"List the commands that were refused, by sender, code and time."`
@@ -73,11 +72,11 @@ func newCLI(prog *program.Program) *cli {
 		Consumer:   newConsumerCmd(),
 		Jobs:       newJobsCmd(prog),
 		Operations: operationsCmd{OpsFlags: newOperatorFlags()},
-		Publish:    subcommand.NewPublish(prog),
+		Publish:    cmdline.NewPublish(prog),
 		Projection: newProjectionCmd(prog),
 		Verify:     verifyCmd{OpsFlags: newEventReaderFlags(prog, "Postgres", "Operator")},
 		Stream:     newStreamCmd(),
-		Refusals:   refusalsCmd{Settings: subcommand.NewSettings("General", "Client")},
+		Refusals:   refusalsCmd{Settings: cmdline.NewSettings("General", "Client")},
 		Policy:     newPolicyCmd(),
 		Topology:   newTopologyCmd(),
 		Backup:     newBackupCmd(prog),
@@ -106,18 +105,18 @@ func grammar(prog *program.Program) (any, []kong.Option) {
 }
 
 // newOpsFlags returns the flags of a subcommand that calls the operations port.
-func newOpsFlags() subcommand.OpsFlags {
-	return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
+func newOpsFlags() cmdline.OpsFlags {
+	return cmdline.OpsFlags{Settings: cmdline.NewSettings("General", "Client")}
 }
 
 // newOperatorFlags is like newOpsFlags, with the flags that identify the operator.
-func newOperatorFlags() subcommand.OpsFlags {
-	return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Operator")}
+func newOperatorFlags() cmdline.OpsFlags {
+	return cmdline.OpsFlags{Settings: cmdline.NewSettings("General", "Client", "Operator")}
 }
 
 // newEventReaderFlags is like newOpsFlags, for a subcommand that also reads events from Kafka. extraSections names
 // further sections of the settings whose flags the subcommand needs, such as "Postgres".
-func newEventReaderFlags(prog *program.Program, extraSections ...string) subcommand.OpsFlags {
+func newEventReaderFlags(prog *program.Program, extraSections ...string) cmdline.OpsFlags {
 	sections := append([]string{"General", "Client", "Kafka"}, extraSections...)
-	return subcommand.OpsFlags{Settings: subcommand.DecryptingSettings(prog, sections...)}
+	return cmdline.OpsFlags{Settings: cmdline.DecryptingSettings(prog, sections...)}
 }

@@ -19,9 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -31,7 +30,7 @@ import (
 func runCLI(t *testing.T, stdin string, environ []string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = commandLine.Run(t.Context(), &subcommand.Env{
+	code = commandLine.Run(t.Context(), &cmdline.Env{
 		Program: shop(),
 		Args:    args,
 		Environ: environ,
@@ -54,7 +53,7 @@ func TestAnApplicationUsesItsOwnName(t *testing.T) {
 	} {
 		t.Run(args, func(t *testing.T) {
 			var output bytes.Buffer
-			commandLine.Renamed(filepath.Join("bin", "helpdesk")).Run(t.Context(), &subcommand.Env{
+			commandLine.Renamed(filepath.Join("bin", "helpdesk")).Run(t.Context(), &cmdline.Env{
 				Program: shop(),
 				Args:    strings.Fields(args),
 				Environ: []string{"CQRSFLOW_DATA=" + t.TempDir()},
@@ -78,8 +77,8 @@ func TestAMissingCommandNamesItsPart(t *testing.T) {
 
 		for _, command := range feature.Commands(shop()) {
 			var stderr bytes.Buffer
-			env := &subcommand.Env{Program: withoutFeatures, Args: []string{command.Name}, Stderr: &stderr}
-			require.Equal(t, tool.ExitUsage, commandLine.Run(t.Context(), env))
+			env := &cmdline.Env{Program: withoutFeatures, Args: []string{command.Name}, Stderr: &stderr}
+			require.Equal(t, cmdline.ExitUsage, commandLine.Run(t.Context(), env))
 			require.Contains(t, stderr.String(), "add "+feature.Name+".Part()")
 		}
 	}
@@ -233,7 +232,7 @@ func TestConfigCheck(t *testing.T) {
 	}
 
 	code, _, errs := runCLI(t, "", nil, "config", "check", files["right"], files["key"], files["value"])
-	if code != tool.ExitUsage || !strings.Contains(errs, "did you mean processor.workers?") ||
+	if code != cmdline.ExitUsage || !strings.Contains(errs, "did you mean processor.workers?") ||
 		!strings.Contains(errs, "it must be from 1 to 64") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
@@ -243,7 +242,7 @@ func TestConfigCheck(t *testing.T) {
 func TestApplyRejectedByKafka(t *testing.T) {
 	code, _, errs := runCLI(t, "", nil, "topology", "apply", "--kafka-brokers", brokers(t), "--replication", "3",
 		"--data", t.TempDir())
-	if code != tool.ExitUsage || !strings.Contains(errs, "INVALID_REPLICATION_FACTOR") ||
+	if code != cmdline.ExitUsage || !strings.Contains(errs, "INVALID_REPLICATION_FACTOR") ||
 		!strings.Contains(errs, "CQRSFLOW_REPLICATION") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
@@ -337,7 +336,7 @@ func TestTopology(t *testing.T) {
 		t.Errorf("recover: %d\n%s", code, out)
 	}
 
-	var done recovery.Result
+	var done backup.Result
 	code, out, _ = runCLI(t, "", kafka, "recover", "--json")
 	if err := json.Unmarshal([]byte(out), &done); code != 0 || err != nil || done.Lost == nil || len(done.Lost) > 0 {
 		t.Errorf("recover --json: %d, %v\n%s", code, err, out)

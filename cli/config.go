@@ -6,10 +6,10 @@ import (
 	"io"
 	"os"
 
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 type configCmd struct {
@@ -18,7 +18,7 @@ type configCmd struct {
 
 // configCheckCmd validates configuration files. An operator can run it with a new release before upgrading.
 type configCheckCmd struct {
-	subcommand.OutputFlags
+	cmdline.OutputFlags
 	Files        []string `arg:"" help:"YAML files, as for --config. Missing settings, such as secrets or the addresses of other roles, are not errors."`
 	SettingsOnly bool     `help:"List the routes, policies, mail templates, certificates and token keys that the settings name, instead of reading them. Use it where these files are not available."`
 }
@@ -30,7 +30,7 @@ type checkedConfig struct {
 	Unchecked map[string][]string `json:"unchecked,omitempty"`
 }
 
-func (c *configCheckCmd) Run(env *subcommand.Env) error {
+func (c *configCheckCmd) Run(env *cmdline.Env) error {
 	result := checkedConfig{Files: c.Files, Unchecked: map[string][]string{}}
 	var errs []error
 	for _, file := range c.Files {
@@ -48,7 +48,7 @@ func (c *configCheckCmd) Run(env *subcommand.Env) error {
 	}
 
 	if err := errors.Join(errs...); err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	return c.Print(env, result, func(w io.Writer) {

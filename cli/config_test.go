@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/tool"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // checkConfigWith runs "config check" for settings in which DIR stands for a folder with one file.
@@ -43,7 +43,7 @@ func TestConfigCheckReadsNamedFiles(t *testing.T) {
 		{"policy: {dir: DIR}", "a.cedar", "text", "a.cedar"},
 	} {
 		code, output := checkConfigWith(t, c.settings, c.name, c.content)
-		assert.Equal(t, tool.ExitUsage, code, c)
+		assert.Equal(t, cmdline.ExitUsage, code, c)
 		assert.Contains(t, output, c.want)
 
 		code, output = checkConfigWith(t, c.settings, c.name, c.content, "--settings-only")
@@ -70,7 +70,7 @@ func TestConfigCheckRefusesABackendWithAPrincipalKey(t *testing.T) {
 
 	code, output := checkConfigWith(t, `{gateway: {routes: DIR/x}, principal: {keys: "`+keys+`"}}`, "x",
 		`backends: {billing: {address: "http://billing", keys_file: "`+file+`"}}`)
-	assert.Equal(t, tool.ExitUsage, code)
+	assert.Equal(t, cmdline.ExitUsage, code)
 	assert.Contains(t, output, "keys_file of the backend billing has a key of principal.keys")
 }
 
@@ -80,7 +80,7 @@ backends: {identity: {address: "http://service"}}
 routes:
   - {post: "/old/{rest...}", backend: identity}
   - {get: /old/admin, backend: identity, auth: [admin]}`)
-	assert.Equal(t, tool.ExitUsage, code)
+	assert.Equal(t, cmdline.ExitUsage, code)
 	assert.Contains(t, output, "callers can avoid the auth of the route /old/admin")
 }
 
@@ -96,7 +96,7 @@ func TestConfigCheckRefusesTheMailSettingsThatTheStartRefuses(t *testing.T) {
 	} {
 		for _, flags := range [][]string{nil, {"--settings-only"}} {
 			code, output := checkConfigWith(t, "identity: "+settings, "unused", "", flags...)
-			assert.Equal(t, tool.ExitUsage, code, settings)
+			assert.Equal(t, cmdline.ExitUsage, code, settings)
 			assert.Contains(t, output, want)
 		}
 	}

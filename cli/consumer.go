@@ -13,11 +13,10 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 type consumerCmd struct {
@@ -41,12 +40,12 @@ func newConsumerCmd() consumerCmd {
 
 // consumerFlags are the flags of the subcommands that change a consumer.
 type consumerFlags struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Name string `arg:"" help:"Name of the consumer, as 'consumer list' shows it."`
 }
 
 // change requests a verb, such as "seek".
-func (f *consumerFlags) change(env *subcommand.Env, verb string, query url.Values, result any) error {
+func (f *consumerFlags) change(env *cmdline.Env, verb string, query url.Values, result any) error {
 	api, err := f.Pipeline(env, "consumer "+verb)
 	if err != nil {
 		return err
@@ -56,18 +55,18 @@ func (f *consumerFlags) change(env *subcommand.Env, verb string, query url.Value
 }
 
 // fetchConsumers returns the status of one consumer, or of all if the name is empty.
-func fetchConsumers(ctx context.Context, api subcommand.Pipeline, name string) (operator.ConsumerList, error) {
+func fetchConsumers(ctx context.Context, api cmdline.Pipeline, name string) (operator.ConsumerList, error) {
 	var list operator.ConsumerList
 	err := api.Call(ctx, http.MethodGet, "/consumers", queryOf(map[string]string{"consumer": name}), nil, &list)
 	return list, err
 }
 
 type consumerListCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Name string `arg:"" optional:"" help:"Show only this consumer, with its failing keys."`
 }
 
-func (c *consumerListCmd) Run(env *subcommand.Env) error {
+func (c *consumerListCmd) Run(env *cmdline.Env) error {
 	api, err := c.Pipeline(env, "consumer list")
 	if err != nil {
 		return err
@@ -149,7 +148,7 @@ func remarkOn(status operator.ConsumerStatus) string {
 	return cmp.Or(status.Problem, "-")
 }
 
-func describePause(pause consumerstate.Pause) string {
+func describePause(pause operator.Pause) string {
 	text := "paused since " + pause.Since.Format(time.RFC3339)
 	if pause.By != "" {
 		text += " by " + pause.By
@@ -189,7 +188,7 @@ type consumerPauseCmd struct {
 	Reason string `help:"Why the consumer is paused. 'consumer list' and the console show it."`
 }
 
-func (c *consumerPauseCmd) Run(env *subcommand.Env) error {
+func (c *consumerPauseCmd) Run(env *cmdline.Env) error {
 	api, err := c.Pipeline(env, "consumer pause")
 	if err != nil {
 		return err
@@ -210,7 +209,7 @@ func (c *consumerPauseCmd) Run(env *subcommand.Env) error {
 }
 
 // awaitStop returns the consumer's pause when none of its calls is running any more.
-func (c *consumerPauseCmd) awaitStop(ctx context.Context, api subcommand.Pipeline) (*consumerstate.Pause, error) {
+func (c *consumerPauseCmd) awaitStop(ctx context.Context, api cmdline.Pipeline) (*operator.Pause, error) {
 	var status operator.ConsumerStatus
 	for began := time.Now(); time.Since(began) < stopTimeout; {
 		list, err := fetchConsumers(ctx, api, c.Name)
@@ -241,15 +240,15 @@ func (c *consumerPauseCmd) awaitStop(ctx context.Context, api subcommand.Pipelin
 }
 
 type consumerResumeCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Name string `arg:"" optional:"" help:"Name of the consumer, as 'consumer list' shows it."`
 	All  bool   `help:"Resume all consumers that a loss has paused, except for those that an operator has paused, too."`
 	Yes  bool   `help:"Confirm what the consumers may repeat. It is required after a loss."`
 }
 
-func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
+func (c *consumerResumeCmd) Run(env *cmdline.Env) error {
 	if c.All == (c.Name != "") {
-		return subcommand.UsageErrorf("give either the name of a consumer, or --all")
+		return cmdline.UsageErrorf("give either the name of a consumer, or --all")
 	}
 
 	api, err := c.Pipeline(env, "consumer resume")
@@ -281,7 +280,7 @@ func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
 }
 
 // pausedByLoss returns the consumers that --all selects, and prints what they may repeat.
-func (c *consumerResumeCmd) pausedByLoss(env *subcommand.Env, api subcommand.Pipeline) (names []string, _ error) {
+func (c *consumerResumeCmd) pausedByLoss(env *cmdline.Env, api cmdline.Pipeline) (names []string, _ error) {
 	list, err := fetchConsumers(env.Ctx, api, "")
 	if err != nil {
 		return nil, err
@@ -315,7 +314,7 @@ type consumerForgetCmd struct {
 	Yes bool `help:"Delete the state. Without this flag, nothing is changed."`
 }
 
-func (c *consumerForgetCmd) Run(env *subcommand.Env) error {
+func (c *consumerForgetCmd) Run(env *cmdline.Env) error {
 	var forgotten operator.Changed
 	query := url.Values{"yes": {strconv.FormatBool(c.Yes)}}
 	if err := c.change(env, "forget", query, &forgotten); err != nil {
@@ -340,7 +339,7 @@ func (*consumerSeekCmd) Help() string {
 		"`--to 0=17,2=40`."
 }
 
-func (c *consumerSeekCmd) Run(env *subcommand.Env) error {
+func (c *consumerSeekCmd) Run(env *cmdline.Env) error {
 	var plan operator.SeekPlan
 	query := queryOf(map[string]string{
 		"to":             c.To,

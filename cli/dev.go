@@ -9,12 +9,11 @@ import (
 
 	importserver "github.com/cqrsflow/cqrsflow/imports/server"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/backup"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
@@ -24,7 +23,7 @@ type devCmd struct {
 	Import         string   `type:"path" placeholder:"FILE" help:"Import a file once all roles are ready, using the program's first import. See the import command."`
 	Restore        string   `type:"path" placeholder:"DIR" help:"Start from a backup. See the restore command. The data directory must contain no events, or only the events of this restore."`
 	restoreFlags   `group:"Options of --restore"`
-	Settings       subcommand.Settings `embed:""`
+	Settings       cmdline.Settings `embed:""`
 }
 
 func newDevCmd(prog *program.Program) devCmd {
@@ -32,16 +31,16 @@ func newDevCmd(prog *program.Program) devCmd {
 }
 
 // Run runs all roles on embedded servers. The data stays for the next start.
-func (c *devCmd) Run(env *subcommand.Env) error {
+func (c *devCmd) Run(env *cmdline.Env) error {
 	if env.Program.Feature("embedded") == nil {
 		return errors.New("dev needs embedded servers: add embedded.Part() to this program, or use serve")
 	}
 
 	if len(c.ResetAggregate) > 0 && (c.Reset || c.Restore != "") {
-		return subcommand.UsageErrorf("--reset-aggregate cannot be combined with --reset or --restore")
+		return cmdline.UsageErrorf("--reset-aggregate cannot be combined with --reset or --restore")
 	}
 
-	session := &devSession{Env: env, startTime: time.Now(), display: progress.New(env.Stderr)}
+	session := &devSession{Env: env, startTime: time.Now(), display: cmdline.NewDisplay(env.Stderr)}
 	settings, err := c.Settings.Load(env, devDefaults)
 	if err != nil {
 		return err
@@ -78,17 +77,17 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	hasRestoreFlags := c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0 ||
 		len(c.RenameAggregate) > 0
 	if hasRestoreFlags && c.Restore == "" {
-		return subcommand.UsageErrorf(
+		return cmdline.UsageErrorf(
 			"--increment, --tenant, --rename-aggregate, --without-tenant and --without-aggregate " +
 				"need --restore")
 	}
 
 	if c.keyOptions() != (backup.KeyOptions{}) && c.Restore == "" {
-		return subcommand.UsageErrorf("--key-file and --accept-lost-keys need --restore")
+		return cmdline.UsageErrorf("--key-file and --accept-lost-keys need --restore")
 	}
 
 	if c.AccountsFile != "" && c.Restore == "" {
-		return subcommand.UsageErrorf("--accounts-file needs --restore")
+		return cmdline.UsageErrorf("--accounts-file needs --restore")
 	}
 
 	if c.Restore != "" {
@@ -110,7 +109,7 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 
 		options.Restore = func(ctx context.Context) error {
 			defer restorer.Close() // Release its resources now, because dev keeps running.
-			author := jobs.Author{Claimed: cmp.Or(settings.Operator.By, subcommand.LocalUser())}
+			author := jobs.Author{Claimed: cmp.Or(settings.Operator.By, cmdline.LocalUser())}
 			restored, err := restorer.Run(jobs.WithAuthor(ctx, author))
 			steps.End()
 			if err != nil {
@@ -124,7 +123,7 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 
 	application, err := app.New(env.Program, settings, options)
 	if err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	return application.Run(env.Ctx)
@@ -132,9 +131,9 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 
 // devSession contains the state that the dev subcommand needs after the roles have started.
 type devSession struct {
-	*subcommand.Env
+	*cmdline.Env
 	startTime time.Time
-	display   *progress.Display
+	display   *cmdline.Display
 	// hasOwnPostgres is true if PostgreSQL is embedded.
 	hasOwnPostgres bool
 	// file is the file to import, or nil.
@@ -146,7 +145,7 @@ const catchUpBarDelay = 2 * time.Second
 
 // onStarted waits for readiness, prints the welcome text, and runs the import.
 func (d *devSession) onStarted(ctx context.Context, system *app.System) error {
-	var bar *progress.Bar
+	var bar *cmdline.Bar
 	waitStart := time.Now()
 	notes, err := system.Finish(ctx, func(done, total int64) {
 		if bar == nil && time.Since(waitStart) > catchUpBarDelay {

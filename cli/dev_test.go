@@ -20,12 +20,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -76,7 +76,7 @@ func startDev(t *testing.T, dir string, more ...string) *running {
 		kill:   cancel,
 	}
 	go func() {
-		r.ended <- commandLine.Run(ctx, &subcommand.Env{
+		r.ended <- commandLine.Run(ctx, &cmdline.Env{
 			Program: shop(),
 			Args:    devArgs(dir, more...),
 			Stdin:   strings.NewReader(""),
@@ -542,7 +542,7 @@ func TestDevRecovers(t *testing.T) {
 		return ""
 	}
 
-	var done recovery.Result
+	var done backup.Result
 	if out := d.client(0, "recover", "--json"); json.Unmarshal([]byte(out), &done) != nil || len(done.Lost) != 1 ||
 		done.Lost[0].Topic != "cqrsflow.order.events" {
 		t.Errorf("recover: %s", out)

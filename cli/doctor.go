@@ -7,22 +7,22 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/cli/internal/doctor"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // doctorCmd has the same settings as serve, so that "doctor" can replace "serve" in any command line.
 type doctorCmd struct {
-	subcommand.OutputFlags
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Settings cmdline.Settings `embed:""`
 }
 
 func newDoctorCmd(prog *program.Program) doctorCmd {
 	return doctorCmd{Settings: allSettings(prog, "embedded", "Operator")}
 }
 
-func (c *doctorCmd) Run(env *subcommand.Env) error {
+func (c *doctorCmd) Run(env *cmdline.Env) error {
 	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return err

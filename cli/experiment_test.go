@@ -16,11 +16,10 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/examples/shop/shoppers"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
@@ -155,7 +154,7 @@ func simulate(t *testing.T, d *running, id string, v shoppers.Visits) *experimen
 		"Prefer":     {"wait=60"},
 		"Cqrs-After": {wire.FormatPositions(slices.Collect(maps.Values(visits.Latest)))},
 	}
-	err = subcommand.API(&config.Settings{
+	err = cmdline.API(&config.Settings{
 		Client: config.Client{Server: d.file().Server, Token: d.file().Token},
 	}).Call(t.Context(), http.MethodGet, "/v1/experiments/"+id+"/results", nil, header, results)
 	if err != nil {
@@ -209,7 +208,7 @@ func TestExperimentUsage(t *testing.T) {
 		{"such as 0.25 or 25%", []string{"widen", "shipping", "25"}},
 	} {
 		if code, out, errs := runCLI(t, "", nil,
-			append([]string{"experiment"}, tc.args...)...); code != tool.ExitUsage ||
+			append([]string{"experiment"}, tc.args...)...); code != cmdline.ExitUsage ||
 			!strings.Contains(errs, tc.want) {
 			t.Errorf("%v: %d, %s%s; want %q", tc.args, code, out, errs, tc.want)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 )
 
@@ -120,7 +120,7 @@ func TestAFileOfStreamsHasEveryForm(t *testing.T) {
 	forEachForm(t, "order/o-1\norder/o-2\n", func(t *testing.T, file, content string) {
 		for _, source := range []string{file, "-"} {
 			filters := redoFilters{StreamsFile: source}
-			streams, err := filters.readStreamsFile(&subcommand.Env{Stdin: strings.NewReader(content)})
+			streams, err := filters.readStreamsFile(&cmdline.Env{Stdin: strings.NewReader(content)})
 			require.NoError(t, err)
 			assert.Equal(t, []string{"order/o-1", "order/o-2"}, streams)
 		}

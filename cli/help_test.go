@@ -8,13 +8,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 func TestHelpGroupsCommands(t *testing.T) {
 	t.Run("every command has a group", func(t *testing.T) {
-		parser, err := commandLine.Parser(&subcommand.Env{Program: shop()})
+		parser, err := commandLine.Parser(&cmdline.Env{Program: shop()})
 		require.NoError(t, err)
 
 		for _, command := range parser.Model.Children {
@@ -52,7 +51,7 @@ func TestHelpCommand(t *testing.T) {
 
 	t.Run("an unknown subcommand is an error", func(t *testing.T) {
 		code, _, stderr := runCLI(t, "", nil, "help", "nonsense")
-		assert.Equal(t, tool.ExitUsage, code)
+		assert.Equal(t, cmdline.ExitUsage, code)
 		assert.Contains(t, stderr, "nonsense")
 	})
 
@@ -64,7 +63,7 @@ func TestHelpCommand(t *testing.T) {
 }
 
 func TestHelpFitsOnTwoScreens(t *testing.T) {
-	parser, err := commandLine.Parser(&subcommand.Env{Program: shop()})
+	parser, err := commandLine.Parser(&cmdline.Env{Program: shop()})
 	require.NoError(t, err)
 
 	for _, command := range parser.Model.Leaves(true) {

@@ -24,9 +24,9 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
@@ -146,7 +146,7 @@ var documentedProgram = sync.OnceValue(func() *program.Program {
 // command gets its own.
 func parses(t *testing.T, page, args string) {
 	t.Helper()
-	parser, err := commandLine.Parser(&subcommand.Env{Program: documentedProgram()})
+	parser, err := commandLine.Parser(&cmdline.Env{Program: documentedProgram()})
 	if err != nil {
 		t.Fatal(err)
 	}

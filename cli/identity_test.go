@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
 )
 
 // Missing or invalid settings of the role identity are reported before anything is started, by name and without

@@ -27,7 +27,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -121,7 +121,7 @@ func (s importSystem) in(t *testing.T) importSystem { return importSystem{t, s.p
 func (s importSystem) run(wantCode int, args, stdin string) (stdout, stderr string) {
 	s.t.Helper()
 	var out, errs bytes.Buffer
-	code := commandLine.Run(s.t.Context(), &subcommand.Env{
+	code := commandLine.Run(s.t.Context(), &cmdline.Env{
 		Program: s.prog, Args: strings.Fields(args), Environ: []string{"CQRSFLOW_DATA=" + s.dir},
 		Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs,
 	})

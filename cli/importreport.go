@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/backup"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
+	"github.com/cqrsflow/cqrsflow/internal/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // printImportReport prints the result of an import from another event store: the counts, and the adjustments that
@@ -24,21 +24,21 @@ func printImportReport(w io.Writer, report *backup.ImportReport) {
 
 	if report.OutcomeLines > 0 {
 		fmt.Fprintf(w, "Lines left out because they are outcomes, not events: %s.\n",
-			progress.Count(report.OutcomeLines))
+			cmdline.Count(report.OutcomeLines))
 	}
 
 	if report.Reordered > 0 {
 		fmt.Fprintf(w, "Events moved before earlier lines of their file because of their times: %s. "+
-			"To keep the source's order instead, export \"sourceposition\".\n", progress.Count(report.Reordered))
+			"To keep the source's order instead, export \"sourceposition\".\n", cmdline.Count(report.Reordered))
 	}
 
 	if report.Raised.Events > 0 {
 		fmt.Fprintf(w, "Recorded times raised to keep the order: %s, by at most %s (%s).\n",
-			progress.Count(report.Raised.Events), report.Raised.LargestIncrease, report.Raised.LargestIncreaseAt)
+			cmdline.Count(report.Raised.Events), report.Raised.LargestIncrease, report.Raised.LargestIncreaseAt)
 	}
 
 	if report.TruncatedTimes > 0 {
-		fmt.Fprintf(w, "Events with times truncated to microseconds: %s.\n", progress.Count(report.TruncatedTimes))
+		fmt.Fprintf(w, "Events with times truncated to microseconds: %s.\n", cmdline.Count(report.TruncatedTimes))
 	}
 
 	for _, duplicate := range report.Duplicates {
@@ -59,5 +59,5 @@ func printCounts(w io.Writer, heading string, counts map[string]int64) {
 }
 
 func printCount(w io.Writer, count int64, name string) {
-	fmt.Fprintf(w, "%12s  %s\n", progress.Count(count), name)
+	fmt.Fprintf(w, "%12s  %s\n", cmdline.Count(count), name)
 }

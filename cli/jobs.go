@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 type jobsCmd struct {
@@ -48,7 +47,7 @@ type jobFilters struct {
 }
 
 // query returns the query parameters for the filters that are set.
-func (f *jobFilters) query(env *subcommand.Env) (url.Values, error) {
+func (f *jobFilters) query(env *cmdline.Env) (url.Values, error) {
 	query := queryOf(map[string]string{
 		"consumer": f.Consumer,
 		"state":    strings.Join(f.State, ","),
@@ -66,7 +65,7 @@ func (f *jobFilters) query(env *subcommand.Env) (url.Values, error) {
 
 	for name, age := range map[string]time.Duration{"before": f.OlderThan, "from": f.NewerThan} {
 		if age < 0 {
-			return nil, subcommand.UsageErrorf("--older-than and --newer-than must not be negative")
+			return nil, cmdline.UsageErrorf("--older-than and --newer-than must not be negative")
 		}
 		if age > 0 {
 			query.Set(name, time.Now().Add(-age).UTC().Format(time.RFC3339Nano))
@@ -89,14 +88,14 @@ func queryOf(values map[string]string) url.Values {
 }
 
 // streamName checks the name of a stream, and returns it as the servers write it.
-func streamName(env *subcommand.Env, text string) (string, error) {
+func streamName(env *cmdline.Env, text string) (string, error) {
 	scratch := *env // Target selects the stream's tenant for all later requests.
 	_, address, err := scratch.Target(text)
 	return address.String(), err
 }
 
 // fetchJobs returns one page of jobs.
-func fetchJobs(ctx context.Context, api subcommand.Client, query url.Values, limit int) (page jobs.Page, err error) {
+func fetchJobs(ctx context.Context, api cmdline.Client, query url.Values, limit int) (page jobs.Page, err error) {
 	query = maps.Clone(query)
 	query.Set("limit", strconv.Itoa(limit))
 	err = api.Call(ctx, http.MethodGet, "/jobs", query, nil, &page)
@@ -104,13 +103,13 @@ func fetchJobs(ctx context.Context, api subcommand.Client, query url.Values, lim
 }
 
 // fetchAllJobs returns all pages as one. It counts the jobs that it has read, because they can change between pages.
-func fetchAllJobs(env *subcommand.Env, api subcommand.Client, query url.Values) (jobs.Page, error) {
+func fetchAllJobs(env *cmdline.Env, api cmdline.Client, query url.Values) (jobs.Page, error) {
 	counter, err := jobs.NewPager(jobs.ListRequest{})
 	if err != nil {
 		return jobs.Page{}, err
 	}
 
-	steps := progress.New(env.Stderr).Steps()
+	steps := cmdline.NewDisplay(env.Stderr).Steps()
 	defer steps.End()
 
 	query = maps.Clone(query)

@@ -9,9 +9,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // dropWarning is printed with each drop, and with its plan. It goes to standard error, so that it also appears with
@@ -20,12 +19,12 @@ const dropWarning = "A drop only stops further attempts. It does not prove that 
 	"attempt\nmay have had its effect. Ask the other system before you settle anything by hand."
 
 // apply sends the jobs of a plan, and prints what has been done, also after a failure or an interruption.
-func (f *planFlags) apply(env *subcommand.Env, plan jobPlan) error {
+func (f *planFlags) apply(env *cmdline.Env, plan jobPlan) error {
 	if f.Out != "" {
-		return subcommand.UsageErrorf("--out saves the plan of a selection; IDs and --plan act at once")
+		return cmdline.UsageErrorf("--out saves the plan of a selection; IDs and --plan act at once")
 	}
 	if plan.Verb == jobs.Drop && strings.TrimSpace(plan.Reason) == "" {
-		return subcommand.UsageErrorf("a drop needs a reason; add --reason")
+		return cmdline.UsageErrorf("a drop needs a reason; add --reason")
 	}
 
 	api, err := f.Pipeline(env, string(plan.Verb))
@@ -48,8 +47,8 @@ func (f *planFlags) apply(env *subcommand.Env, plan jobPlan) error {
 }
 
 // sendAll sends one batch after the other. With an error, the result covers the batches that have been answered.
-func (p jobPlan) sendAll(env *subcommand.Env, api subcommand.Client) (jobs.ChangeResult, error) {
-	steps := progress.New(env.Stderr).Steps()
+func (p jobPlan) sendAll(env *cmdline.Env, api cmdline.Client) (jobs.ChangeResult, error) {
+	steps := cmdline.NewDisplay(env.Stderr).Steps()
 	defer steps.End()
 
 	total := jobs.ChangeResult{Skipped: []jobs.Skipped{}}
@@ -78,8 +77,8 @@ func (p jobPlan) sendAll(env *subcommand.Env, api subcommand.Client) (jobs.Chang
 }
 
 // showProgress prints lines if there is no terminal, as with `kubectl exec`.
-func (p jobPlan) showProgress(env *subcommand.Env, steps *progress.Steps, sent int) {
-	if progress.IsTerminal(env.Stderr) {
+func (p jobPlan) showProgress(env *cmdline.Env, steps *cmdline.Steps, sent int) {
+	if cmdline.IsTerminal(env.Stderr) {
 		steps.Show(string(p.Verb), int64(sent), int64(len(p.Jobs)))
 	} else {
 		fmt.Fprintf(env.Stderr, "%s: %d of %d\n", p.Verb, sent, len(p.Jobs))
@@ -87,7 +86,7 @@ func (p jobPlan) showProgress(env *subcommand.Env, steps *progress.Steps, sent i
 }
 
 func explainFailedBatch(err error, sent, total int) error {
-	problem, isProblem := errors.AsType[*subcommand.Problem](err)
+	problem, isProblem := errors.AsType[*cmdline.Problem](err)
 	if sent == 0 && isProblem && problem.Status < http.StatusInternalServerError {
 		return err
 	}
@@ -112,7 +111,7 @@ func nextBatch(remaining []jobs.Target) []jobs.Target {
 	return remaining[:jobs.MaxBatch]
 }
 
-func (p jobPlan) send(ctx context.Context, api subcommand.Client, batch []jobs.Target) (jobs.ChangeResult, error) {
+func (p jobPlan) send(ctx context.Context, api cmdline.Client, batch []jobs.Target) (jobs.ChangeResult, error) {
 	var result jobs.ChangeResult
 	path := "/" + strings.ReplaceAll(string(p.Verb), " ", "/")
 	err := api.Post(ctx, path, p.requestFor(batch), &result)

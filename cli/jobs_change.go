@@ -5,8 +5,8 @@ import (
 	"io"
 	"net/url"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // changeFlags select the jobs of a retry or a drop in one of three ways: by IDs, by filters, or by a saved plan.
@@ -21,9 +21,9 @@ type jobsRetryCmd struct {
 	Reviewed bool `help:"Confirm that you have checked a single job that needs a review."`
 }
 
-func (c *jobsRetryCmd) Run(env *subcommand.Env) error {
+func (c *jobsRetryCmd) Run(env *cmdline.Env) error {
 	if c.Reviewed && len(c.IDs) != 1 {
-		return subcommand.UsageErrorf("--reviewed needs the ID of a single job")
+		return cmdline.UsageErrorf("--reviewed needs the ID of a single job")
 	}
 
 	return c.change(env, jobPlan{Verb: jobs.Retry, Reason: c.Reason, isReviewed: c.Reviewed})
@@ -31,12 +31,12 @@ func (c *jobsRetryCmd) Run(env *subcommand.Env) error {
 
 type jobsDropCmd struct{ changeFlags }
 
-func (c *jobsDropCmd) Run(env *subcommand.Env) error {
+func (c *jobsDropCmd) Run(env *cmdline.Env) error {
 	return c.change(env, jobPlan{Verb: jobs.Drop, Reason: c.Reason})
 }
 
 // change fills an empty plan with the selected jobs, and applies or saves it.
-func (f *changeFlags) change(env *subcommand.Env, plan jobPlan) error {
+func (f *changeFlags) change(env *cmdline.Env, plan jobPlan) error {
 	query, err := f.query(env)
 	if err != nil {
 		return err
@@ -53,14 +53,14 @@ func (f *changeFlags) change(env *subcommand.Env, plan jobPlan) error {
 	case hasPlan && !hasIDs && !hasFilters:
 		return f.confirm(env, plan.Verb)
 	default:
-		return subcommand.UsageErrorf("give either the IDs of jobs, or filters such as --consumer, or --plan")
+		return cmdline.UsageErrorf("give either the IDs of jobs, or filters such as --consumer, or --plan")
 	}
 }
 
-func (f *changeFlags) applyToIDs(env *subcommand.Env, plan jobPlan) error {
+func (f *changeFlags) applyToIDs(env *cmdline.Env, plan jobPlan) error {
 	for _, id := range f.IDs {
 		if _, err := jobs.ParseID(string(id)); err != nil {
-			return subcommand.UsageError{Err: err}
+			return cmdline.UsageError{Err: err}
 		}
 
 		plan.Jobs = append(plan.Jobs, jobs.Target{Ref: jobs.Ref{ID: id}})
@@ -69,7 +69,7 @@ func (f *changeFlags) applyToIDs(env *subcommand.Env, plan jobPlan) error {
 	return f.apply(env, plan)
 }
 
-func (f *changeFlags) makePlan(env *subcommand.Env, plan jobPlan, query url.Values) error {
+func (f *changeFlags) makePlan(env *cmdline.Env, plan jobPlan, query url.Values) error {
 	api, err := f.Pipeline(env, string(plan.Verb))
 	if err != nil {
 		return err

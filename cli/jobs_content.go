@@ -15,12 +15,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -237,7 +237,7 @@ func (r jobReader) readRecord(ctx context.Context, topic string, at event.Positi
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err)
-		return nil, subcommand.WithKafkaHint(err)
+		return nil, cmdline.WithKafkaHint(err)
 	}
 
 	records, err := partitionlog.Existing(ctx, admin, r.kafka, topic, at.Partition, []int64{at.Offset})

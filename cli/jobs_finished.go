@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 type jobsFinishedCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Consumer  string        `group:"Filters" help:"Name of the subscriber."`
 	Tenant    string        `group:"Filters" help:"Tenant of the stream."`
 	Stream    string        `group:"Filters" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
@@ -22,7 +22,7 @@ type jobsFinishedCmd struct {
 	Cursor    string        `help:"Continue after the page that has printed this value."`
 }
 
-func (c *jobsFinishedCmd) Run(env *subcommand.Env) error {
+func (c *jobsFinishedCmd) Run(env *cmdline.Env) error {
 	filters := jobFilters{
 		Consumer:  c.Consumer,
 		Tenant:    c.Tenant,

@@ -6,12 +6,12 @@ import (
 	"maps"
 	"net/url"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 type jobsListCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	jobFilters
 	Group  bool   `help:"Count the jobs by consumer, state and error."`
 	Limit  int    `default:"50" help:"Number of jobs on a page, at most 10000."`
@@ -19,9 +19,9 @@ type jobsListCmd struct {
 	All    bool   `help:"List all pages."`
 }
 
-func (c *jobsListCmd) Run(env *subcommand.Env) error {
+func (c *jobsListCmd) Run(env *cmdline.Env) error {
 	if c.Cursor != "" && (c.All || c.Group) {
-		return subcommand.UsageErrorf("--cursor cannot be combined with --all or --group")
+		return cmdline.UsageErrorf("--cursor cannot be combined with --all or --group")
 	}
 
 	query, err := c.query(env)
@@ -58,7 +58,7 @@ func (c *jobsListCmd) Run(env *subcommand.Env) error {
 	})
 }
 
-func (c *jobsListCmd) fetch(env *subcommand.Env, api subcommand.Client, query url.Values) (jobs.Page, error) {
+func (c *jobsListCmd) fetch(env *cmdline.Env, api cmdline.Client, query url.Values) (jobs.Page, error) {
 	query = maps.Clone(query)
 	if !query.Has("state") {
 		query.Set("state", "waiting,blocked,dead")

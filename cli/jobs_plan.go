@@ -8,11 +8,11 @@ import (
 	"io"
 	"os"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // jobPlan is the file that a selection writes, and that --plan confirms. It has no errors and no bodies, because they
@@ -31,7 +31,7 @@ type jobPlan struct {
 
 // planFlags are the flags of the subcommands that make and confirm plans.
 type planFlags struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Out    string `type:"path" placeholder:"FILE" help:"Where to save the plan. Defaults to a new temporary file."`
 	Plan   string `type:"path" placeholder:"FILE" help:"Act on exactly the jobs in a saved plan."`
 	Reason string `help:"Why you do this; required for a drop. It is kept forever, so omit personal data."`
@@ -51,7 +51,7 @@ func (f *planFlags) save(plan jobPlan) (path string, err error) {
 		return "", fmt.Errorf("save the plan: %w", err)
 	}
 	if len(content) >= maxPlanBytes {
-		return "", subcommand.UsageErrorf("the plan for %d jobs is larger than the limit of %d MiB; select fewer jobs",
+		return "", cmdline.UsageErrorf("the plan for %d jobs is larger than the limit of %d MiB; select fewer jobs",
 			len(plan.Jobs), maxPlanBytes/bounded.MiB)
 	}
 
@@ -74,7 +74,7 @@ func (f *planFlags) save(plan jobPlan) (path string, err error) {
 }
 
 // confirm applies the plan in the file that --plan names.
-func (f *planFlags) confirm(env *subcommand.Env, verb jobs.Verb) error {
+func (f *planFlags) confirm(env *cmdline.Env, verb jobs.Verb) error {
 	content, err := textfile.ReadFile(f.Plan, maxPlanBytes)
 	if err != nil {
 		return fmt.Errorf("read the plan: %w", err)
@@ -82,12 +82,12 @@ func (f *planFlags) confirm(env *subcommand.Env, verb jobs.Verb) error {
 
 	var plan jobPlan
 	if err := strictjson.Decode(content, &plan); errors.Is(err, io.EOF) {
-		return subcommand.UsageErrorf("%s is not a plan: the file is empty", f.Plan)
+		return cmdline.UsageErrorf("%s is not a plan: the file is empty", f.Plan)
 	} else if err != nil {
-		return subcommand.UsageErrorf("%s is not a plan: %w", f.Plan, err)
+		return cmdline.UsageErrorf("%s is not a plan: %w", f.Plan, err)
 	}
 	if plan.Verb != verb {
-		return subcommand.UsageErrorf("%s is a plan for %q, not for %q", f.Plan, plan.Verb, verb)
+		return cmdline.UsageErrorf("%s is a plan for %q, not for %q", f.Plan, plan.Verb, verb)
 	}
 
 	plan.Reason = cmp.Or(f.Reason, plan.Reason)

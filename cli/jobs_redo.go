@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 type jobsRedoCmd struct {
@@ -32,18 +32,18 @@ type redoFilters struct {
 	Rejected    bool      `group:"Filters" help:"Also select the events whose commands were rejected."`
 }
 
-func (c *jobsRedoCmd) Run(env *subcommand.Env) error {
+func (c *jobsRedoCmd) Run(env *cmdline.Env) error {
 	switch {
 	case c.Plan == "" && c.Consumer != "":
 		return c.makePlan(env)
 	case c.Plan != "" && reflect.ValueOf(c.redoFilters).IsZero():
 		return c.confirm(env, jobs.Redo)
 	default:
-		return subcommand.UsageErrorf("give either a consumer with filters such as --stream, or --plan")
+		return cmdline.UsageErrorf("give either a consumer with filters such as --stream, or --plan")
 	}
 }
 
-func (c *jobsRedoCmd) makePlan(env *subcommand.Env) error {
+func (c *jobsRedoCmd) makePlan(env *cmdline.Env) error {
 	selection, err := c.selection(env)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (c *jobsRedoCmd) makePlan(env *subcommand.Env) error {
 	})
 }
 
-func (f *redoFilters) selection(env *subcommand.Env) (jobs.RedoSelection, error) {
+func (f *redoFilters) selection(env *cmdline.Env) (jobs.RedoSelection, error) {
 	listed, err := f.readStreamsFile(env)
 	if err != nil {
 		return jobs.RedoSelection{}, err
@@ -100,7 +100,7 @@ func (f *redoFilters) selection(env *subcommand.Env) (jobs.RedoSelection, error)
 }
 
 // readStreamsFile fails for an empty file, because the other filters would then select all streams.
-func (f *redoFilters) readStreamsFile(env *subcommand.Env) (streams []string, err error) {
+func (f *redoFilters) readStreamsFile(env *cmdline.Env) (streams []string, err error) {
 	const limit = 16 * bounded.MiB
 	var content []byte
 	switch f.StreamsFile {
@@ -118,7 +118,7 @@ func (f *redoFilters) readStreamsFile(env *subcommand.Env) (streams []string, er
 
 	streams = strings.Fields(string(content))
 	if len(streams) == 0 {
-		return nil, subcommand.UsageErrorf("--streams-file has no streams")
+		return nil, cmdline.UsageErrorf("--streams-file has no streams")
 	}
 
 	return streams, nil

@@ -7,12 +7,12 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 type jobsShowCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	ID jobs.ID `arg:"" help:"The ID of the job, as 'jobs list' or 'jobs finished' shows it."`
 }
 
@@ -22,9 +22,9 @@ type shownJob struct {
 	jobContent
 }
 
-func (c *jobsShowCmd) Run(env *subcommand.Env) error {
+func (c *jobsShowCmd) Run(env *cmdline.Env) error {
 	if _, err := jobs.ParseID(string(c.ID)); err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	api, err := c.Pipeline(env, "jobs show")
@@ -51,7 +51,7 @@ func (c *jobsShowCmd) Run(env *subcommand.Env) error {
 	})
 }
 
-func readJobContent(env *subcommand.Env, api subcommand.Pipeline, job jobs.Job) (jobContent, error) {
+func readJobContent(env *cmdline.Env, api cmdline.Pipeline, job jobs.Job) (jobContent, error) {
 	settings := api.Settings
 	if err := settings.RequireKeys("it", "kafka.brokers"); err != nil {
 		return jobContent{}, fmt.Errorf("%w; `stream show %s` shows the events", err, job.StreamName())

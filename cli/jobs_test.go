@@ -16,10 +16,10 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // jobServer is an operations port whose jobs never change.
@@ -89,7 +89,7 @@ func (s *jobServer) run(ctx context.Context, t *testing.T, wantCode int, line st
 	defer listener.Close()
 
 	var out strings.Builder
-	code := commandLine.Run(ctx, &subcommand.Env{
+	code := commandLine.Run(ctx, &cmdline.Env{
 		Program: shop(),
 		Args:    strings.Fields("jobs " + line + " --token t --ops-url " + listener.URL),
 		Stdin:   strings.NewReader(""),

@@ -5,12 +5,12 @@ import (
 	"io"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // keysCmd creates key files, for use in Kubernetes Secrets or volume mounts. It needs no server and no settings.
 type keysCmd struct {
-	subcommand.OutputFlags
+	cmdline.OutputFlags
 	Dir string `arg:"" type:"path" help:"Directory for principal-keys, and for the keys of features: console-keys, token-keys, identity-keys and personal-data-keys. Existing keys are kept."`
 }
 
@@ -19,7 +19,7 @@ type keysResult struct {
 	Files []string `json:"files"`
 }
 
-func (c *keysCmd) Run(env *subcommand.Env) error {
+func (c *keysCmd) Run(env *cmdline.Env) error {
 	files, err := env.Program.MakeKeys(c.Dir, time.Now())
 	if err != nil {
 		return err

@@ -4,8 +4,7 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -26,6 +25,6 @@ func newLogger(settings *config.Settings, w io.Writer, isTerminal bool) *slog.Lo
 }
 
 // displayLogger returns a logger that writes to a progress display, so that messages appear above the progress bars.
-func displayLogger(settings *config.Settings, display *progress.Display, env *subcommand.Env) *slog.Logger {
-	return newLogger(settings, env.Renaming(display), progress.IsTerminal(env.Stderr))
+func displayLogger(settings *config.Settings, display *cmdline.Display, env *cmdline.Env) *slog.Logger {
+	return newLogger(settings, env.Renaming(display), cmdline.IsTerminal(env.Stderr))
 }

@@ -7,20 +7,20 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // operationsCmd lists the recorded actions of operators.
 type operationsCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Consumer string `help:"Only the actions for this consumer."`
 	Stream   string `placeholder:"[TENANT/]AGGREGATE/ID" help:"Only the actions on jobs of this stream."`
 	Limit    int    `default:"50" help:"Number of actions on a page, at most 10000."`
 	Cursor   string `help:"Continue after the page that has printed this value."`
 }
 
-func (c *operationsCmd) Run(env *subcommand.Env) error {
+func (c *operationsCmd) Run(env *cmdline.Env) error {
 	api, err := c.Pipeline(env, "operations")
 	if err != nil {
 		return err

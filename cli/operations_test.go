@@ -16,8 +16,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/gateway"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -53,12 +53,12 @@ func TestOperationsHaveAuthors(t *testing.T) {
 	})
 	t.Run("dev knows the local user", func(t *testing.T) {
 		d.expect(t, 0, "projection rebuild bookings --no-wait", "")
-		assertLatest(t, regexp.QuoteMeta(subcommand.LocalUser())+` \(claimed\) +projection rebuild +bookings`)
+		assertLatest(t, regexp.QuoteMeta(cmdline.LocalUser())+` \(claimed\) +projection rebuild +bookings`)
 	})
 	t.Run("the gateway passes the name and a large body", func(t *testing.T) {
 		body := fmt.Sprintf(`{"jobs":[{"id":%q}]}`, id) + strings.Repeat(" ", 2<<20)
 		header := http.Header{"Authorization": {"Bearer " + d.file().Token}, jobs.AuthorHeader: {"on-call"}}
-		api := subcommand.Client{Base: d.file().Server}
+		api := cmdline.Client{Base: d.file().Server}
 		require.NoError(t, api.Send(t.Context(), "POST", "/v1/pipeline/jobs/retry", nil, header, []byte(body), nil))
 		assertLatest(t, `on-call \(claimed\) +jobs retry +greet +1 job`)
 		d.expect(t, 0, "operations --stream booking/bad", "jobs retry")

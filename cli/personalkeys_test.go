@@ -32,11 +32,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -147,7 +147,7 @@ func (d *hotelDev) launch(args ...string) {
 	r := &running{t: d.t, dir: d.dir, stdout: newOutput(), stderr: newOutput(), ended: make(chan int, 1), stop: cancel}
 	d.running = r
 	go func() {
-		r.ended <- commandLine.Run(ctx, &subcommand.Env{
+		r.ended <- commandLine.Run(ctx, &cmdline.Env{
 			Program: d.program, Args: devArgs(r.dir, append(args, "--partitions", "1")...),
 			Stdin: strings.NewReader(""), Stdout: r.stdout, Stderr: r.stderr,
 		})
@@ -163,7 +163,7 @@ func (d *hotelDev) shutDown() {
 // run runs a subcommand, whose arguments contain no spaces, and returns its exit code and all its output.
 func (d *hotelDev) run(line string, environ ...string) (int, string) {
 	var out bytes.Buffer
-	code := commandLine.Run(d.t.Context(), &subcommand.Env{
+	code := commandLine.Run(d.t.Context(), &cmdline.Env{
 		Program: d.program, Args: append(strings.Fields(line), "--data", d.dir), Environ: environ,
 		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
 	})

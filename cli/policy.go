@@ -13,12 +13,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 type policyCmd struct {
@@ -30,8 +30,8 @@ type policyCmd struct {
 
 func newPolicyCmd() policyCmd {
 	return policyCmd{
-		Check:   policyCheckCmd{Settings: subcommand.NewSettings("Policies")},
-		Explain: policyExplainCmd{Settings: subcommand.NewSettings("Policies")},
+		Check:   policyCheckCmd{Settings: cmdline.NewSettings("Policies")},
+		Explain: policyExplainCmd{Settings: cmdline.NewSettings("Policies")},
 	}
 }
 
@@ -39,8 +39,8 @@ func newPolicyCmd() policyCmd {
 // the policy.dir setting names. If that setting is empty too, it returns the built-in policies. It also returns the
 // roles of anonymous callers.
 func policySources(
-	env *subcommand.Env,
-	flags *subcommand.Settings,
+	env *cmdline.Env,
+	flags *cmdline.Settings,
 	files []string,
 ) (sources []policy.Source, anonymousRoles []string, err error) {
 	settings, err := flags.Load(env, standardDefaults)
@@ -61,9 +61,9 @@ func policySources(
 }
 
 type policyCheckCmd struct {
-	subcommand.OutputFlags
-	Files    []string            `arg:"" optional:"" type:"path" help:"Files or folders of Cedar policies, which are checked together. The default is policy.dir."`
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Files    []string         `arg:"" optional:"" type:"path" help:"Files or folders of Cedar policies, which are checked together. The default is policy.dir."`
+	Settings cmdline.Settings `embed:""`
 }
 
 // policyCheckResult is the output of "policy check". Problems is never null.
@@ -72,7 +72,7 @@ type policyCheckResult struct {
 	Problems []*policy.Problem `json:"problems"`
 }
 
-func (c *policyCheckCmd) Run(env *subcommand.Env) error {
+func (c *policyCheckCmd) Run(env *cmdline.Env) error {
 	vocabulary, err := program.Vocabulary(env.Program.Catalog)
 	if err != nil {
 		return err
@@ -106,17 +106,17 @@ func (c *policyCheckCmd) Run(env *subcommand.Env) error {
 }
 
 type policyExplainCmd struct {
-	subcommand.OutputFlags
-	Principal string              `default:"anonymous" help:"The principal: user:ID, service:NAME or anonymous."`
-	Roles     []string            `help:"Roles of the principal."`
-	Action    string              `arg:"" help:"A command, such as pay or order.v1.PayOrder, or a query, such as orders.read."`
-	Resource  string              `arg:"" optional:"" help:"Stream of the command: [TENANT/]AGGREGATE/ID, such as order/o-1."`
-	Attr      map[string]string   `help:"Attributes and relations of the stream's state, such as status=paid, owner=u-1 or editors=u-1,u-2. All others have their initial values."`
-	New       bool                `help:"Assume that the stream does not exist yet."`
-	Assigns   map[string]string   `help:"Relations that the command assigns to users, such as owner=u-1."`
-	Body      string              `placeholder:"JSON" help:"The command's fields, including prepared ones. Required if a policy reads them."`
-	Backdated bool                `help:"Assume that the command sets its own effective time."`
-	Settings  subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Principal string            `default:"anonymous" help:"The principal: user:ID, service:NAME or anonymous."`
+	Roles     []string          `help:"Roles of the principal."`
+	Action    string            `arg:"" help:"A command, such as pay or order.v1.PayOrder, or a query, such as orders.read."`
+	Resource  string            `arg:"" optional:"" help:"Stream of the command: [TENANT/]AGGREGATE/ID, such as order/o-1."`
+	Attr      map[string]string `help:"Attributes and relations of the stream's state, such as status=paid, owner=u-1 or editors=u-1,u-2. All others have their initial values."`
+	New       bool              `help:"Assume that the stream does not exist yet."`
+	Assigns   map[string]string `help:"Relations that the command assigns to users, such as owner=u-1."`
+	Body      string            `placeholder:"JSON" help:"The command's fields, including prepared ones. Required if a policy reads them."`
+	Backdated bool              `help:"Assume that the command sets its own effective time."`
+	Settings  cmdline.Settings  `embed:""`
 }
 
 // policyExplainResult is the output of "policy explain".
@@ -134,10 +134,10 @@ type policyExplainResult struct {
 	Policies []policy.ConsideredPolicy `json:"policies"`
 }
 
-func (c *policyExplainCmd) Run(env *subcommand.Env) error {
+func (c *policyExplainCmd) Run(env *cmdline.Env) error {
 	caller, err := parsePrincipal(c.Principal, c.Roles)
 	if err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	vocabulary, err := program.Vocabulary(env.Program.Catalog)
@@ -156,7 +156,7 @@ func (c *policyExplainCmd) Run(env *subcommand.Env) error {
 	}
 
 	if set, err = set.WithAnonymous(anonymousRoles); err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	result := policyExplainResult{
@@ -208,7 +208,7 @@ func (c *policyExplainCmd) explainQuery(
 	hasCommandArguments := c.Resource != "" || len(c.Attr) > 0 || c.New || len(c.Assigns) > 0 || c.Backdated ||
 		c.Body != ""
 	if hasCommandArguments {
-		return policy.Explanation{}, subcommand.UsageErrorf(
+		return policy.Explanation{}, cmdline.UsageErrorf(
 			"%s is a query, which has no resource and no attributes", c.Action)
 	}
 
@@ -219,13 +219,13 @@ func (c *policyExplainCmd) explainQuery(
 
 // explainCommand explains whether the caller may send a command. It sets result.Action to the command's full type name.
 func (c *policyExplainCmd) explainCommand(
-	env *subcommand.Env,
+	env *cmdline.Env,
 	set *policy.Set,
 	caller principal.Principal,
 	result *policyExplainResult,
 ) (policy.Explanation, error) {
 	if c.Resource == "" {
-		return policy.Explanation{}, subcommand.UsageErrorf(
+		return policy.Explanation{}, cmdline.UsageErrorf(
 			"%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action)
 	}
 
@@ -234,7 +234,7 @@ func (c *policyExplainCmd) explainCommand(
 		return policy.Explanation{}, err
 	}
 
-	commandType, err := subcommand.CommandType(aggregate, c.Action)
+	commandType, err := cmdline.CommandType(aggregate, c.Action)
 	if err != nil {
 		return policy.Explanation{}, err
 	}
@@ -245,7 +245,7 @@ func (c *policyExplainCmd) explainCommand(
 	if c.Body != "" {
 		decoded, err := aggregate.Codec.DecodeCommand(commandType.Type, codec.ContentTypeJSON, []byte(c.Body))
 		if err != nil {
-			return policy.Explanation{}, subcommand.UsageErrorf("--body: %v", err)
+			return policy.Explanation{}, cmdline.UsageErrorf("--body: %v", err)
 		}
 
 		body, _ = decoded.(proto.Message)
@@ -253,7 +253,7 @@ func (c *policyExplainCmd) explainCommand(
 	}
 
 	if err := c.applyFlags(aggregate, facts); err != nil {
-		return policy.Explanation{}, subcommand.UsageError{Err: err}
+		return policy.Explanation{}, cmdline.UsageError{Err: err}
 	}
 
 	result.Action = commandType.Type
@@ -269,7 +269,7 @@ func (c *policyExplainCmd) explainCommand(
 		Body:      body,
 	})
 	if errors.Is(err, policy.ErrNoBody) {
-		return explanation, subcommand.UsageErrorf("a policy reads the fields of %s; give them with --body",
+		return explanation, cmdline.UsageErrorf("a policy reads the fields of %s; give them with --body",
 			commandType.Type)
 	}
 
@@ -301,7 +301,7 @@ func (r *policyExplainResult) write(w io.Writer) {
 
 type policySchemaCmd struct{}
 
-func (c *policySchemaCmd) Run(env *subcommand.Env) error {
+func (c *policySchemaCmd) Run(env *cmdline.Env) error {
 	vocabulary, err := program.Vocabulary(env.Program.Catalog)
 	if err != nil {
 		return err
@@ -313,7 +313,7 @@ func (c *policySchemaCmd) Run(env *subcommand.Env) error {
 
 type policyBuiltInCmd struct{}
 
-func (c *policyBuiltInCmd) Run(env *subcommand.Env) error {
+func (c *policyBuiltInCmd) Run(env *cmdline.Env) error {
 	for i, source := range program.BuiltInPolicies(env.Program) {
 		if i > 0 {
 			fmt.Fprintln(env.Stdout)

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -91,7 +91,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 		{`compare parcel --max-diff 0 --json`, "", 0, `"agree":2`},
 	} {
 		var out bytes.Buffer
-		code := commandLine.Run(t.Context(), &subcommand.Env{
+		code := commandLine.Run(t.Context(), &cmdline.Env{
 			Program: prog,
 			Args:    strings.Fields(step.args),
 			Environ: []string{"CQRSFLOW_DATA=" + cfg.DataDir},

@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -35,10 +35,10 @@ func newProjectionCmd(prog *program.Program) projectionCmd {
 }
 
 type projectionListCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 }
 
-func (c *projectionListCmd) Run(env *subcommand.Env) error {
+func (c *projectionListCmd) Run(env *cmdline.Env) error {
 	api, err := c.Pipeline(env, "projection list")
 	if err != nil {
 		return err
@@ -79,18 +79,18 @@ func printVersion(w io.Writer, version operator.ProjectionVersion) {
 
 func percentDone(v operator.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
 
-func fetchProjectionVersions(ctx context.Context, api subcommand.Pipeline) ([]operator.ProjectionVersion, error) {
+func fetchProjectionVersions(ctx context.Context, api cmdline.Pipeline) ([]operator.ProjectionVersion, error) {
 	var list operator.VersionList
 	err := api.Call(ctx, http.MethodGet, "/versions", nil, nil, &list)
 	return list.Items, err
 }
 
 type projectionCancelCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Projection string `arg:"" help:"Name of the projection."`
 }
 
-func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
+func (c *projectionCancelCmd) Run(env *cmdline.Env) error {
 	api, err := c.Pipeline(env, "projection cancel")
 	if err != nil {
 		return err
@@ -108,12 +108,12 @@ func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
 }
 
 type projectionDropCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Projection string `arg:"" help:"Name of the projection."`
 	Version    int    `required:"" help:"The retired version to delete."`
 }
 
-func (c *projectionDropCmd) Run(env *subcommand.Env) error {
+func (c *projectionDropCmd) Run(env *cmdline.Env) error {
 	api, err := c.Pipeline(env, "projection drop")
 	if err != nil {
 		return err

@@ -9,9 +9,8 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
@@ -20,21 +19,21 @@ const maxDiffExamples = 1000
 
 // projectionDiffCmd compares the active version of a read model with the version that migrate has built.
 type projectionDiffCmd struct {
-	subcommand.OutputFlags
-	Projection string              `arg:"" help:"Name of a list or a custom projection."`
-	Ignore     []string            `placeholder:"COLUMN" help:"Columns whose differences do not count, such as updated_at or revenue.updated_at."`
-	Examples   int                 `default:"3" help:"Number of added, of removed and of changed rows to show for each table, at most 1000."`
-	Reveal     bool                `help:"Show the values in the examples even if the projection reads personal data."`
-	Settings   subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Projection string           `arg:"" help:"Name of a list or a custom projection."`
+	Ignore     []string         `placeholder:"COLUMN" help:"Columns whose differences do not count, such as updated_at or revenue.updated_at."`
+	Examples   int              `default:"3" help:"Number of added, of removed and of changed rows to show for each table, at most 1000."`
+	Reveal     bool             `help:"Show the values in the examples even if the projection reads personal data."`
+	Settings   cmdline.Settings `embed:""`
 }
 
 func newProjectionDiffCmd(prog *program.Program) projectionDiffCmd {
-	return projectionDiffCmd{Settings: subcommand.DecryptingSettings(prog, "General", "Kafka", "Postgres")}
+	return projectionDiffCmd{Settings: cmdline.DecryptingSettings(prog, "General", "Kafka", "Postgres")}
 }
 
-func (c *projectionDiffCmd) Run(env *subcommand.Env) error {
+func (c *projectionDiffCmd) Run(env *cmdline.Env) error {
 	if c.Examples < 0 || c.Examples > maxDiffExamples {
-		return subcommand.UsageErrorf("--examples is %d; it must be 0 to %d", c.Examples, maxDiffExamples)
+		return cmdline.UsageErrorf("--examples is %d; it must be 0 to %d", c.Examples, maxDiffExamples)
 	}
 
 	projection, err := c.findProjection(env)
@@ -54,7 +53,7 @@ func (c *projectionDiffCmd) Run(env *subcommand.Env) error {
 
 	cipher, release, err := env.Program.OpenCipher(settings)
 	if err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 	defer release()
 
@@ -64,7 +63,7 @@ func (c *projectionDiffCmd) Run(env *subcommand.Env) error {
 	}
 	defer comparer.Store.Close()
 
-	bar := progress.New(env.Stderr).Bar("catching up", 0)
+	bar := cmdline.NewDisplay(env.Stderr).Bar("catching up", 0)
 	defer bar.Abandon()
 	diff, err := comparer.Diff(env.Ctx, projection, consumerserver.DiffOptions{
 		Ignore:              c.Ignore,
@@ -80,7 +79,7 @@ func (c *projectionDiffCmd) Run(env *subcommand.Env) error {
 	return c.PrintData(env, diff, func(w io.Writer) { printDiff(w, diff) })
 }
 
-func (c *projectionDiffCmd) findProjection(env *subcommand.Env) (readmodel.Projection, error) {
+func (c *projectionDiffCmd) findProjection(env *cmdline.Env) (readmodel.Projection, error) {
 	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return readmodel.Projection{}, err
@@ -99,7 +98,7 @@ func (c *projectionDiffCmd) findProjection(env *subcommand.Env) (readmodel.Proje
 		problem = c.Projection + " cannot be compared, because it has no SQL tables that follow only from the events"
 	}
 
-	return readmodel.Projection{}, subcommand.UsageErrorf("%s; you can compare %s", problem, strings.Join(names, ", "))
+	return readmodel.Projection{}, cmdline.UsageErrorf("%s; you can compare %s", problem, strings.Join(names, ", "))
 }
 
 func printDiff(w io.Writer, diff *consumerserver.Diff) {

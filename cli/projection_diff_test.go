@@ -26,7 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
@@ -90,7 +90,7 @@ func TestTheNextReleaseShowsWhatItChanges(t *testing.T) {
 	run := func(wantCode int, args ...string) string {
 		t.Helper()
 		var stdout, stderr bytes.Buffer
-		code := commandLine.Run(t.Context(), &subcommand.Env{
+		code := commandLine.Run(t.Context(), &cmdline.Env{
 			Program: next,
 			Args:    args,
 			Environ: []string{"CQRSFLOW_DATA=" + cfg.DataDir},

@@ -9,19 +9,19 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // readyCmd is the health check for containers without a shell and curl.
-type readyCmd struct{ subcommand.OpsFlags }
+type readyCmd struct{ cmdline.OpsFlags }
 
 // readyTimeout is the timeout of the request. /readyz responds without waiting for anything.
 const readyTimeout = 5 * time.Second
 
-func (c *readyCmd) Run(env *subcommand.Env) error {
+func (c *readyCmd) Run(env *cmdline.Env) error {
 	settings, err := c.Settings.Find(env, "ready", "ops.url")
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (c *readyCmd) Run(env *subcommand.Env) error {
 
 // fetchReadiness queries /readyz, whose JSON body has the same form for every HTTP status. The token is optional. With
 // the token, the reasons in the response include error messages.
-func fetchReadiness(env *subcommand.Env, baseURL, token string) (readiness ops.Readiness, err error) {
+func fetchReadiness(env *cmdline.Env, baseURL, token string) (readiness ops.Readiness, err error) {
 	req, err := http.NewRequestWithContext(env.Ctx, http.MethodGet, strings.TrimRight(baseURL, "/")+"/readyz", nil)
 	if err != nil {
 		return readiness, err
@@ -64,7 +64,7 @@ func fetchReadiness(env *subcommand.Env, baseURL, token string) (readiness ops.R
 			config.Name("ops.url"))
 	}
 	defer resp.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(resp.Body, subcommand.MaxResponseBytes)).Decode(&readiness); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, cmdline.MaxResponseBytes)).Decode(&readiness); err != nil {
 		return readiness, fmt.Errorf("%s returned %s with unexpected JSON: %w",
 			secret.RedactURL(req.URL.String()), resp.Status, err)
 	}

@@ -12,14 +12,13 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 type rebuildCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Projections []string `arg:"" optional:"" name:"projection" help:"The projections, such as orders; 'cqrsflow projection list' shows their names."`
 	All         bool     `help:"Rebuild all projections."`
 	NoWait      bool     `name:"no-wait" help:"Do not wait until the new versions are live."`
@@ -48,10 +47,10 @@ const (
 	noBuilderWarningDelay = 15 * time.Second
 )
 
-func (c *rebuildCmd) Run(env *subcommand.Env) error {
+func (c *rebuildCmd) Run(env *cmdline.Env) error {
 	hasNames := len(c.Projections) > 0
 	if c.All == hasNames { // Exactly one of the two is required.
-		return subcommand.UsageErrorf("name projections, or use --all")
+		return cmdline.UsageErrorf("name projections, or use --all")
 	}
 
 	api, err := c.Pipeline(env, "projection rebuild")
@@ -90,11 +89,11 @@ func (c *rebuildCmd) Run(env *subcommand.Env) error {
 }
 
 type rollbackCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Projection string `arg:"" help:"Name of the projection."`
 }
 
-func (c *rollbackCmd) Run(env *subcommand.Env) error {
+func (c *rollbackCmd) Run(env *cmdline.Env) error {
 	api, err := c.Pipeline(env, "projection rollback")
 	if err != nil {
 		return err
@@ -112,9 +111,9 @@ func (c *rollbackCmd) Run(env *subcommand.Env) error {
 
 // reportRebuilds prints the state of the requested versions. If wait is true, it first waits until they are live.
 func reportRebuilds(
-	flags subcommand.OpsFlags,
-	env *subcommand.Env,
-	api subcommand.Pipeline,
+	flags cmdline.OpsFlags,
+	env *cmdline.Env,
+	api cmdline.Pipeline,
 	results []*rebuildResult,
 	wait bool,
 ) error {
@@ -122,7 +121,7 @@ func reportRebuilds(
 		if err := awaitRebuilds(env, api, results); err != nil {
 			if env.Ctx.Err() != nil {
 				printUnfinished(env, results)
-				return subcommand.Failed{}
+				return cmdline.Failed{}
 			}
 
 			return err
@@ -154,7 +153,7 @@ func reportRebuilds(
 
 // addCounts adds the numbers of dead letters and rows to the results. If rows cannot be counted, it only
 // prints a warning.
-func addCounts(env *subcommand.Env, api subcommand.Pipeline, results []*rebuildResult) error {
+func addCounts(env *cmdline.Env, api cmdline.Pipeline, results []*rebuildResult) error {
 	for _, result := range results {
 		query := url.Values{"consumer": {result.Projection}, "state": {"dead,blocked"}}
 		letters, err := fetchAllJobs(env, api.Client, query)
@@ -204,7 +203,7 @@ func (r *rebuildResult) printTables(w io.Writer) {
 }
 
 // printUnfinished explains that rebuilds continue although the subcommand has been interrupted.
-func printUnfinished(env *subcommand.Env, results []*rebuildResult) {
+func printUnfinished(env *cmdline.Env, results []*rebuildResult) {
 	var names []string
 	for _, r := range results {
 		if r.State == operator.VersionBuilding {
@@ -219,9 +218,9 @@ func printUnfinished(env *subcommand.Env, results []*rebuildResult) {
 
 // awaitRebuilds waits until queries read the new version of every projection in results, and updates the states and
 // the version numbers in results.
-func awaitRebuilds(env *subcommand.Env, api subcommand.Pipeline, results []*rebuildResult) error {
-	display := progress.New(env.Stderr)
-	bars := make([]*progress.Bar, len(results))
+func awaitRebuilds(env *cmdline.Env, api cmdline.Pipeline, results []*rebuildResult) error {
+	display := cmdline.NewDisplay(env.Stderr)
+	bars := make([]*cmdline.Bar, len(results))
 	lastSeen := make([]operator.ProjectionVersion, len(results))
 	for i, result := range results {
 		lastSeen[i] = operator.ProjectionVersion{Projection: result.Projection, Version: result.Version}
@@ -346,6 +345,6 @@ func isRestartOf(v, dropped operator.ProjectionVersion) bool {
 
 // isTransient reports whether a retry may help.
 func isTransient(err error) bool {
-	var problem *subcommand.Problem
+	var problem *cmdline.Problem
 	return errors.Is(err, event.ErrUnavailable) || (errors.As(err, &problem) && problem.Code == "unavailable")
 }

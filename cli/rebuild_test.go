@@ -12,9 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // operations implements the parts of the operations port that a rebuild uses.
@@ -62,7 +62,7 @@ func (o *operations) run(ctx context.Context, t *testing.T, args ...string) (cod
 	server := httptest.NewServer(o)
 	defer server.Close()
 	var out, errs strings.Builder
-	code = commandLine.Run(ctx, &subcommand.Env{
+	code = commandLine.Run(ctx, &cmdline.Env{
 		Program: shop(),
 		Args:    append(args, "--ops-url", server.URL, "--token", "t"),
 		Stdin:   strings.NewReader(""),

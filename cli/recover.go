@@ -7,39 +7,38 @@ import (
 	"io"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/recovery"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // recoverCmd lets roles continue after the log has lost data, or on a mirrored copy of the log.
 type recoverCmd struct {
-	subcommand.OutputFlags
-	Lost     []string            `placeholder:"TOPIC[/PARTITION]" help:"Also recover from a loss that cannot be detected in Kafka. The error of a stopped partition contains the value to use."`
-	Copied   bool                `help:"Treat the topics as copies created by a mirror, and rebuild everything from them."`
-	Yes      bool                `help:"With --copied, confirm that the read models are emptied."`
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Lost     []string         `placeholder:"TOPIC[/PARTITION]" help:"Also recover from a loss that cannot be detected in Kafka. The error of a stopped partition contains the value to use."`
+	Copied   bool             `help:"Treat the topics as copies created by a mirror, and rebuild everything from them."`
+	Yes      bool             `help:"With --copied, confirm that the read models are emptied."`
+	Settings cmdline.Settings `embed:""`
 }
 
 func newRecoverCmd(prog *program.Program) recoverCmd {
 	return recoverCmd{
-		Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
+		Settings: cmdline.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
 			"Operator"),
 	}
 }
 
-func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
+func (c *recoverCmd) Run(env *cmdline.Env) (err error) {
 	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return err
 	}
 
-	logger := newLogger(settings, env.Renaming(env.Stderr), progress.IsTerminal(env.Stderr))
+	logger := newLogger(settings, env.Renaming(env.Stderr), cmdline.IsTerminal(env.Stderr))
 	if embedded := env.Program.Feature("embedded"); embedded != nil {
 		isDev := !settings.Has("kafka.brokers")
 		if isDev {
-			settings.Operator.By = cmp.Or(settings.Operator.By, subcommand.LocalUser())
+			settings.Operator.By = cmp.Or(settings.Operator.By, cmdline.LocalUser())
 		}
 
 		stop, startErr := embedded.Offline(env.Ctx, settings, logger)
@@ -48,7 +47,7 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 		}
 		defer func() { err = errors.Join(err, stop()) }()
 
-		if isDev && settings.Has("kafka.brokers") && recovery.NeedsPostgres(env.Program) {
+		if isDev && settings.Has("kafka.brokers") && backup.NeedsPostgres(env.Program) {
 			stopPostgres, startErr := embedded.OfflinePostgres(env.Ctx, settings, logger)
 			if startErr != nil {
 				return startErr
@@ -58,32 +57,32 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 	}
 
 	if err := settings.RequireKeys("recover", "kafka.brokers"); err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	switch {
 	case c.Copied && len(c.Lost) > 0:
-		return subcommand.UsageErrorf("--copied already covers all topics: leave --lost out")
+		return cmdline.UsageErrorf("--copied already covers all topics: leave --lost out")
 	case c.Copied && !c.Yes:
-		return subcommand.UsageErrorf("recover --copied empties the read models in the configured PostgreSQL and " +
+		return cmdline.UsageErrorf("recover --copied empties the read models in the configured PostgreSQL and " +
 			"Elasticsearch, and everything is rebuilt from the log; add --yes to confirm")
 	}
 
-	ctx, err := subcommand.WithAuthor(env.Ctx, "recover", settings.Operator.By)
+	ctx, err := cmdline.WithAuthor(env.Ctx, "recover", settings.Operator.By)
 	if err != nil {
 		return err
 	}
 
-	client, err := subcommand.Kafka(settings)
+	client, err := cmdline.Kafka(settings)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	var result *recovery.Result
+	var result *backup.Result
 	if c.Copied {
-		result, err = recovery.RecoverCopy(ctx, settings, env.Program, client, logger)
+		result, err = backup.RecoverCopy(ctx, settings, env.Program, client, logger)
 	} else {
-		result, err = recovery.Recover(ctx, settings, env.Program, client, c.Lost...)
+		result, err = backup.Recover(ctx, settings, env.Program, client, c.Lost...)
 	}
 
 	if err != nil {
@@ -103,7 +102,7 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 	return c.Print(env, result, func(w io.Writer) { c.printResult(w, result) })
 }
 
-func (c *recoverCmd) printResult(w io.Writer, result *recovery.Result) {
+func (c *recoverCmd) printResult(w io.Writer, result *backup.Result) {
 	if len(result.Lost) == 0 {
 		fmt.Fprintln(w, "Kafka shows no loss; if a stopped partition reports one, add the --lost that it names")
 		return

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -37,7 +37,7 @@ func startServe(t *testing.T, environ []string) (stop func()) {
 	errs, ended := newOutput(), make(chan int, 1)
 	dir := t.TempDir()
 	go func() {
-		ended <- commandLine.Run(ctx, &subcommand.Env{
+		ended <- commandLine.Run(ctx, &cmdline.Env{
 			Program: shop(),
 			Environ: environ,
 			Stdin:   strings.NewReader(""),

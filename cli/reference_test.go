@@ -14,8 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 )
@@ -129,12 +128,12 @@ func commandLinePage(t *testing.T, prog *program.Program) string {
 		return commands, append(options, kong.DynamicCommand(c.Name, c.Help, c.Group, c.Grammar))
 	}
 
-	parser, err := withInit.Parser(&subcommand.Env{Program: prog})
+	parser, err := withInit.Parser(&cmdline.Env{Program: prog})
 	require.NoError(t, err)
 
 	var page strings.Builder
 	introduction := strings.ReplaceAll(commandLineIntroduction, "'", "`")
-	fmt.Fprintf(&page, introduction, updateCommandLinePage, tool.ExitFailure, tool.ExitUsage)
+	fmt.Fprintf(&page, introduction, updateCommandLinePage, cmdline.ExitFailure, cmdline.ExitUsage)
 
 	commands := sortByGroup(parser.Model.Children)
 	for _, command := range commands {

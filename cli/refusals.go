@@ -14,24 +14,24 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 type refusalsCmd struct {
-	subcommand.OutputFlags
-	Stream   string              `arg:"" optional:"" help:"Only this stream, as [TENANT/]AGGREGATE/ID."`
-	Sender   string              `help:"Only this sender, such as service:billing, reactor:purchases or anonymous."`
-	Code     string              `help:"Only this code, such as permission_denied."`
-	Tenant   string              `help:"Only this tenant, and the streams that have none."`
-	Since    time.Duration       `xor:"from" help:"Only the commands of this last period, such as 2h."`
-	From     time.Time           `xor:"from" help:"Only commands from this time (RFC 3339) or day on."`
-	To       time.Time           `help:"Only commands before this time (RFC 3339) or day."`
-	Limit    uint                `default:"20" help:"Maximum number of commands, the latest first; 0 for all."`
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Stream   string           `arg:"" optional:"" help:"Only this stream, as [TENANT/]AGGREGATE/ID."`
+	Sender   string           `help:"Only this sender, such as service:billing, reactor:purchases or anonymous."`
+	Code     string           `help:"Only this code, such as permission_denied."`
+	Tenant   string           `help:"Only this tenant, and the streams that have none."`
+	Since    time.Duration    `xor:"from" help:"Only the commands of this last period, such as 2h."`
+	From     time.Time        `xor:"from" help:"Only commands from this time (RFC 3339) or day on."`
+	To       time.Time        `help:"Only commands before this time (RFC 3339) or day."`
+	Limit    uint             `default:"20" help:"Maximum number of commands, the latest first; 0 for all."`
+	Settings cmdline.Settings `embed:""`
 }
 
-func (c *refusalsCmd) Run(env *subcommand.Env) error {
+func (c *refusalsCmd) Run(env *cmdline.Env) error {
 	list, err := c.fetch(env)
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (c *refusalsCmd) Run(env *subcommand.Env) error {
 }
 
 // params returns the parameters of the first request.
-func (c *refusalsCmd) params(env *subcommand.Env) (url.Values, error) {
+func (c *refusalsCmd) params(env *cmdline.Env) (url.Values, error) {
 	if c.Sender != "" && c.Sender != "anonymous" && !strings.Contains(c.Sender, ":") {
 		fmt.Fprintf(env.Stderr, "Most senders begin with their kind, as in service:%s or user:%[1]s.\n", c.Sender)
 	}
@@ -72,7 +72,7 @@ func (c *refusalsCmd) params(env *subcommand.Env) (url.Values, error) {
 }
 
 // fetch joins the pages up to the limit.
-func (c *refusalsCmd) fetch(env *subcommand.Env) (api.RefusalList, error) {
+func (c *refusalsCmd) fetch(env *cmdline.Env) (api.RefusalList, error) {
 	all := api.RefusalList{Items: []api.Refusal{}}
 	params, err := c.params(env)
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *refusalsCmd) fetch(env *subcommand.Env) (api.RefusalList, error) {
 	for limit := cmp.Or(int(c.Limit), math.MaxInt); len(all.Items) < limit; {
 		params.Set("limit", strconv.Itoa(min(pageSize, limit-len(all.Items))))
 		var page api.RefusalList
-		if err := subcommand.API(settings).Call(ctx, http.MethodGet, "/v1/refusals", params, nil, &page); err != nil {
+		if err := cmdline.API(settings).Call(ctx, http.MethodGet, "/v1/refusals", params, nil, &page); err != nil {
 			return all, err
 		}
 
@@ -142,8 +142,8 @@ func printRefusals(w io.Writer, list api.RefusalList) {
 }
 
 // explainMissing returns a more helpful error than err if a stream does not exist, but has refused commands.
-func (f *streamFlags) explainMissing(env *subcommand.Env, err error) error {
-	problem, isProblem := errors.AsType[*subcommand.Problem](err)
+func (f *streamFlags) explainMissing(env *cmdline.Env, err error) error {
+	problem, isProblem := errors.AsType[*cmdline.Problem](err)
 	if !isProblem || problem.Code != string(api.CodeNotFound) {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -163,8 +163,8 @@ func newTestSystem(t *testing.T, prog *program.Program, options ...kfake.Opt) *t
 	return &testSystem{t: t, program: prog, cluster: cluster, environ: environ}
 }
 
-func (s *testSystem) env(printed *output, args ...string) *subcommand.Env {
-	return &subcommand.Env{
+func (s *testSystem) env(printed *output, args ...string) *cmdline.Env {
+	return &cmdline.Env{
 		Program: s.program,
 		Args:    args,
 		Environ: s.environ,

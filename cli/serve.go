@@ -5,12 +5,11 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 type serveCmd struct {
-	Settings subcommand.Settings `embed:""`
+	Settings cmdline.Settings `embed:""`
 }
 
 func newServeCmd(prog *program.Program) serveCmd {
@@ -18,7 +17,7 @@ func newServeCmd(prog *program.Program) serveCmd {
 }
 
 // allSettings returns the flags of a subcommand that runs roles: the flags of all sections except the named sections.
-func allSettings(prog *program.Program, except ...string) subcommand.Settings {
+func allSettings(prog *program.Program, except ...string) cmdline.Settings {
 	var sections []string
 	for _, section := range prog.Schema.Sections {
 		if !slices.Contains(except, section.Name) {
@@ -26,25 +25,25 @@ func allSettings(prog *program.Program, except ...string) subcommand.Settings {
 		}
 	}
 
-	return subcommand.SettingsOf(prog.Schema, sections...)
+	return cmdline.SettingsOf(prog.Schema, sections...)
 }
 
-func (c *serveCmd) Run(env *subcommand.Env) error {
+func (c *serveCmd) Run(env *cmdline.Env) error {
 	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return err
 	}
 
 	if err := settings.RequireKeys("serve", "roles"); err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	application, err := app.New(env.Program, settings, app.Options{
 		Standalone: true,
-		Logger:     newLogger(settings, env.Renaming(env.Stderr), progress.IsTerminal(env.Stderr)),
+		Logger:     newLogger(settings, env.Renaming(env.Stderr), cmdline.IsTerminal(env.Stderr)),
 	})
 	if err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	return application.Run(env.Ctx)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -35,7 +35,7 @@ func TestServeWaits(t *testing.T) {
 	errs := newOutput()
 	ended := make(chan int, 1)
 	go func() {
-		ended <- commandLine.Run(ctx, &subcommand.Env{
+		ended <- commandLine.Run(ctx, &cmdline.Env{
 			Program: shop(),
 			Stdin:   strings.NewReader(""),
 			Stdout:  newOutput(),

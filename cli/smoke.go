@@ -11,20 +11,20 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/transport"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // smokeCmd tests the command processor, the lists and the searches through the HTTP API. It changes no data.
 type smokeCmd struct {
-	subcommand.OutputFlags
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Settings cmdline.Settings `embed:""`
 }
 
-func newSmokeCmd() smokeCmd { return smokeCmd{Settings: subcommand.NewSettings("General", "Client")} }
+func newSmokeCmd() smokeCmd { return smokeCmd{Settings: cmdline.NewSettings("General", "Client")} }
 
 // smokeWarningDelay is how long a step may take before a hint is printed.
 const smokeWarningDelay = 5 * time.Second
@@ -42,13 +42,13 @@ type smokeStep struct {
 	run  func() (found string, err error)
 }
 
-func (c *smokeCmd) Run(env *subcommand.Env) error {
+func (c *smokeCmd) Run(env *cmdline.Env) error {
 	settings, err := c.Settings.Find(env, "smoke", "server")
 	if err != nil {
 		return err
 	}
 
-	runner := &smokeRunner{env: env, api: subcommand.API(settings)}
+	runner := &smokeRunner{env: env, api: cmdline.API(settings)}
 	var results []smokeResult
 	for _, step := range runner.steps() {
 		start := time.Now()
@@ -76,8 +76,8 @@ func (c *smokeCmd) Run(env *subcommand.Env) error {
 
 // smokeRunner sends the requests of the test.
 type smokeRunner struct {
-	env *subcommand.Env
-	api subcommand.Client
+	env *cmdline.Env
+	api cmdline.Client
 }
 
 // steps returns one step for each aggregate type with a public command, for each list, and for each search.
@@ -126,7 +126,7 @@ func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, command ag
 	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, transport.NewCommandID(), command.Name)
 	body := []byte(cmp.Or(command.Example, "{}"))
 	err := r.api.Send(r.env.Ctx, http.MethodPost, path, nil, header, body, nil)
-	if problem, ok := errors.AsType[*subcommand.Problem](err); ok {
+	if problem, ok := errors.AsType[*cmdline.Problem](err); ok {
 		if problem.Code == wire.CodeVersionConflict || problem.Code == wire.CodeInvalid {
 			return "rejected, as intended: " + problem.Code, nil
 		}

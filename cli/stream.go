@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 type streamCmd struct {
@@ -23,7 +23,7 @@ type streamCmd struct {
 }
 
 func newStreamCmd() streamCmd {
-	newFlags := func() streamFlags { return streamFlags{Settings: subcommand.NewSettings("General", "Client")} }
+	newFlags := func() streamFlags { return streamFlags{Settings: cmdline.NewSettings("General", "Client")} }
 	return streamCmd{
 		Show:  streamShowCmd{streamFlags: newFlags()},
 		State: streamStateCmd{streamFlags: newFlags()},
@@ -32,16 +32,16 @@ func newStreamCmd() streamCmd {
 }
 
 type streamFlags struct {
-	subcommand.OutputFlags
-	Stream   string              `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Stream   string           `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
+	Settings cmdline.Settings `embed:""`
 }
 
 // open returns a client for the HTTP API, and the URL path of the stream. subcommandName is used in error messages.
 func (f *streamFlags) open(
-	env *subcommand.Env,
+	env *cmdline.Env,
 	subcommandName string,
-) (client subcommand.Client, path string, err error) {
+) (client cmdline.Client, path string, err error) {
 	aggregate, id, err := env.Target(f.Stream)
 	if err != nil {
 		return client, "", err
@@ -52,7 +52,7 @@ func (f *streamFlags) open(
 		return client, "", err
 	}
 
-	return subcommand.API(settings), streamPath(aggregate, id.Stream), nil
+	return cmdline.API(settings), streamPath(aggregate, id.Stream), nil
 }
 
 func streamPath(aggregate *aggregates.Type, id event.StreamID) string {
@@ -68,7 +68,7 @@ type streamShowCmd struct {
 // pageSize is the number of events per request.
 const pageSize = 200
 
-func (c *streamShowCmd) Run(env *subcommand.Env) error {
+func (c *streamShowCmd) Run(env *cmdline.Env) error {
 	client, path, err := c.open(env, "stream show")
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ type streamStateCmd struct {
 	EffectiveAt time.Time `xor:"at" name:"effective-at" type:"until" help:"Print the state that was effective at this time (RFC 3339), or at the end of this day, including events that were recorded later. The output names earlier versions that this leaves out."`
 }
 
-func (c *streamStateCmd) Run(env *subcommand.Env) error {
+func (c *streamStateCmd) Run(env *cmdline.Env) error {
 	client, path, err := c.open(env, "stream state")
 	if err != nil {
 		return err
@@ -199,13 +199,13 @@ type streamDiffCmd struct {
 	To   int64 `arg:"" help:"The version to compare to."`
 }
 
-func (c *streamDiffCmd) Run(env *subcommand.Env) error {
+func (c *streamDiffCmd) Run(env *cmdline.Env) error {
 	api, path, err := c.open(env, "stream diff")
 	if err != nil {
 		return err
 	}
 	if c.From < 0 || c.To < 0 {
-		return subcommand.UsageErrorf("versions must be at least 0")
+		return cmdline.UsageErrorf("versions must be at least 0")
 	}
 
 	before, err := fetchState(env, api, path, c.From)
@@ -231,7 +231,7 @@ func (c *streamDiffCmd) Run(env *subcommand.Env) error {
 }
 
 // fetchState returns the decoded JSON of a stream's state at a version, or nil for version 0.
-func fetchState(env *subcommand.Env, client subcommand.Client, path string, version int64) (any, error) {
+func fetchState(env *cmdline.Env, client cmdline.Client, path string, version int64) (any, error) {
 	if version == 0 {
 		return nil, nil
 	}

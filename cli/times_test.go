@@ -9,7 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // A date is accepted as a time. The error for anything else shows an example, not a Go layout.
@@ -20,7 +20,7 @@ func TestTimes(t *testing.T) {
 		"yesterday":                 "",
 	} {
 		var flags struct{ At time.Time }
-		parser, err := kong.New(&flags, subcommand.Times())
+		parser, err := kong.New(&flags, cmdline.Times())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func TestTimes(t *testing.T) {
 func TestTheStateAtADateIncludesTheWholeDay(t *testing.T) {
 	for _, flag := range []string{"--effective-at", "--recorded-at"} {
 		command := newStreamCmd().State
-		parser, err := kong.New(&command, subcommand.Times())
+		parser, err := kong.New(&command, cmdline.Times())
 		require.NoError(t, err)
 
 		_, err = parser.Parse([]string{"order/o-1", flag, "2010-12-03"})

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // redirecting sends every request to one server.

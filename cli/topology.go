@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -21,7 +21,7 @@ type topologyCmd struct {
 
 func newTopologyCmd() topologyCmd {
 	newFlags := func() topologyFlags {
-		return topologyFlags{Settings: subcommand.NewSettings("General", "Kafka", "Topology", "Schemas")}
+		return topologyFlags{Settings: cmdline.NewSettings("General", "Kafka", "Topology", "Schemas")}
 	}
 	return topologyCmd{
 		Plan:   topologyPlanCmd{newFlags()},
@@ -31,13 +31,13 @@ func newTopologyCmd() topologyCmd {
 }
 
 type topologyFlags struct {
-	subcommand.OutputFlags
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Settings cmdline.Settings `embed:""`
 }
 
 // open connects to Kafka. subcommandName is used in error messages. The caller must call closeClient when it is done.
 func (f *topologyFlags) open(
-	env *subcommand.Env,
+	env *cmdline.Env,
 	subcommandName string,
 ) (topics *topology.Topology, settings *config.Settings, closeClient func(), err error) {
 	settings, err = f.Settings.Find(env, subcommandName, "kafka.brokers")
@@ -45,7 +45,7 @@ func (f *topologyFlags) open(
 		return nil, nil, nil, err
 	}
 
-	client, err := subcommand.Kafka(settings)
+	client, err := cmdline.Kafka(settings)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -55,13 +55,13 @@ func (f *topologyFlags) open(
 
 type topologyPlanCmd struct{ topologyFlags }
 
-func (c *topologyPlanCmd) Run(env *subcommand.Env) error {
+func (c *topologyPlanCmd) Run(env *cmdline.Env) error {
 	topics, settings, closeClient, err := c.open(env, "topology plan")
 	if err != nil {
 		return err
 	}
 	defer closeClient()
-	plan, err := deployment.PlanTopology(env.Ctx, settings, topics, env.Program.Logs)
+	plan, err := process.PlanTopology(env.Ctx, settings, topics, env.Program.Logs)
 	if err != nil {
 		return err
 	}
@@ -74,16 +74,16 @@ type topologyApplyCmd struct {
 	Reopen bool `help:"Also open the commands topics that 'backup --final' has closed."`
 }
 
-func (c *topologyApplyCmd) Run(env *subcommand.Env) error {
+func (c *topologyApplyCmd) Run(env *cmdline.Env) error {
 	topics, settings, closeClient, err := c.open(env, "topology apply")
 	if err != nil {
 		return err
 	}
 	defer closeClient()
-	plan, err := deployment.ApplyTopology(env.Ctx, settings, topics, env.Program.Logs)
+	plan, err := process.ApplyTopology(env.Ctx, settings, topics, env.Program.Logs)
 	if errors.Is(err, event.ErrConfig) && !errors.Is(err, event.ErrUnavailable) {
 		// A retry cannot fix the configuration. The exit code of a UsageError stops the Helm chart's Job from retrying.
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	if err != nil {
@@ -104,8 +104,8 @@ func (c *topologyApplyCmd) Run(env *subcommand.Env) error {
 	return c.report(env, plan)
 }
 
-// report prints a plan. It returns subcommand.Failed if the plan has problems.
-func (f *topologyFlags) report(env *subcommand.Env, plan topology.Plan) error {
+// report prints a plan. It returns cmdline.Failed if the plan has problems.
+func (f *topologyFlags) report(env *cmdline.Env, plan topology.Plan) error {
 	return f.PrintCheck(env, plan, !hasProblem(plan.Problems), func(w io.Writer) {
 		for _, change := range plan.Changes {
 			fmt.Fprintln(w, change)
@@ -123,7 +123,7 @@ func (f *topologyFlags) report(env *subcommand.Env, plan topology.Plan) error {
 
 type topologyVerifyCmd struct{ topologyFlags }
 
-func (c *topologyVerifyCmd) Run(env *subcommand.Env) error {
+func (c *topologyVerifyCmd) Run(env *cmdline.Env) error {
 	topics, _, closeClient, err := c.open(env, "topology verify")
 	if err != nil {
 		return err

@@ -16,21 +16,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/cli/internal/audit"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/backup"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/backup"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // verifyCmd compares the log with everything that is derived from it.
 type verifyCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Only     []string `arg:"" optional:"" name:"only" help:"Verify only these projections or search indexes, such as orders, or the history of these streams, such as order/o-1. 'cqrsflow projection list' shows the projections."`
 	Backup   string   `placeholder:"DIR" help:"Also compare the backup in this directory with the log."`
 	Previous string   `placeholder:"FILE" help:"Also check the digests in the output of an earlier 'verify --json'."`
@@ -46,7 +45,7 @@ type verifiedStream struct {
 // verifier is the state of one run of verifyCmd.
 type verifier struct {
 	*verifyCmd
-	env         *subcommand.Env
+	env         *cmdline.Env
 	streams     []verifiedStream
 	projections []readmodel.Projection
 	indexes     []consumerserver.Definition
@@ -56,14 +55,14 @@ type verifier struct {
 	settings *config.Settings
 	kafka    []kgo.Opt
 	store    *consumerserver.Store
-	display  *progress.Display
+	display  *cmdline.Display
 	result   verification
 	// isAuditComplete is true if all checks of the logs have run.
 	isAuditComplete bool
 }
 
-func (c *verifyCmd) Run(env *subcommand.Env) error {
-	v := verifier{verifyCmd: c, env: env, display: progress.New(env.Stderr)}
+func (c *verifyCmd) Run(env *cmdline.Env) error {
+	v := verifier{verifyCmd: c, env: env, display: cmdline.NewDisplay(env.Stderr)}
 	if err := v.parseArguments(); err != nil {
 		return err
 	}
@@ -115,7 +114,7 @@ func (v *verifier) parseArguments() error {
 
 	if v.Previous != "" {
 		if v.previous, err = readDigests(v.Previous); err != nil {
-			return subcommand.UsageError{Err: err}
+			return cmdline.UsageError{Err: err}
 		}
 	}
 
@@ -149,7 +148,7 @@ func (v *verifier) parseArguments() error {
 		case slices.Contains(indexNames, name):
 			v.indexes = append(v.indexes, indexes[slices.Index(indexNames, name)])
 		default:
-			return subcommand.UsageErrorf("unknown projection %q; there are %s; write a stream as TYPE/ID",
+			return cmdline.UsageErrorf("unknown projection %q; there are %s; write a stream as TYPE/ID",
 				name, strings.Join(slices.Concat(names, indexNames), ", "))
 		}
 	}
@@ -201,7 +200,7 @@ func (v *verifier) verifyLogs() {
 }
 
 func (v *verifier) audit() (*audit.Report, error) {
-	client, err := subcommand.Kafka(v.settings)
+	client, err := cmdline.Kafka(v.settings)
 	if err != nil {
 		return nil, err
 	}
@@ -273,7 +272,7 @@ func (v *verifier) verifyProjections() {
 
 	cipher, release, err := v.env.Program.OpenCipher(v.settings)
 	if err != nil {
-		v.fail("the projections", subcommand.UsageError{Err: err})
+		v.fail("the projections", cmdline.UsageError{Err: err})
 		return
 	}
 	defer release()
@@ -336,7 +335,7 @@ func (v *verifier) verifyIndexes() {
 // mayBeInUse is false if no process updates a version. It tells a system that has stopped using Elasticsearch from an
 // operator who has omitted its URL.
 func (v *verifier) mayBeInUse(version consumerserver.StoredVersion) bool {
-	client, err := subcommand.Kafka(v.settings)
+	client, err := cmdline.Kafka(v.settings)
 	if err != nil {
 		return true
 	}

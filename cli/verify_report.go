@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/cli/internal/audit"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // verification is the result of verifyCmd.
@@ -42,7 +42,7 @@ func (v *verification) hasDifferences() bool {
 // err returns the result of the subcommand.
 func (v *verification) err() error {
 	if len(v.Failures) == 0 && v.hasDifferences() {
-		return subcommand.Failed{}
+		return cmdline.Failed{}
 	}
 
 	return v.explainFailures()

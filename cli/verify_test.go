@@ -8,14 +8,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/cli/internal/audit"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 func TestHealDoesNotRebuildAnIndexForARejectedDocument(t *testing.T) {
 	printed := newOutput()
 	v := verifier{
 		verifyCmd:       &verifyCmd{Heal: true},
-		env:             &subcommand.Env{Program: shop(), Stdout: printed, Stderr: printed},
+		env:             &cmdline.Env{Program: shop(), Stdout: printed, Stderr: printed},
 		isAuditComplete: true,
 		result: verification{
 			Logs:        &audit.Report{},
@@ -23,7 +23,7 @@ func TestHealDoesNotRebuildAnIndexForARejectedDocument(t *testing.T) {
 		},
 	}
 
-	require.ErrorIs(t, v.conclude(), subcommand.Failed{})
+	require.ErrorIs(t, v.conclude(), cmdline.Failed{})
 	assert.Contains(t, printed.String(), "stays lacks 1 document that a rebuild would reject again")
 	assert.NotContains(t, printed.String(), "projection rebuild")
 }

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // The linker sets these variables in images and releases, where `go build` may have no access to the commit.
@@ -18,7 +18,7 @@ var (
 )
 
 type versionCmd struct {
-	subcommand.OutputFlags
+	cmdline.OutputFlags
 }
 
 // versionInfo is the output of the version subcommand.
@@ -58,7 +58,7 @@ func version() versionInfo {
 	return info
 }
 
-func (c *versionCmd) Run(env *subcommand.Env) error {
+func (c *versionCmd) Run(env *cmdline.Env) error {
 	info := version()
 	return c.Print(env, info, func(w io.Writer) {
 		fmt.Fprintf(w, "%s %s %s %s", env.Name(), info.Version, info.Go, info.Platform)

@@ -25,7 +25,7 @@ package consumers
 import (
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
 // InitialPosition is where a consumer begins if it has never run. It does not apply to a consumer that has lost its

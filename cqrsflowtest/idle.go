@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // AwaitIdle waits until all commands in Kafka have been decided, and all consumers have handled their events and

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // AwaitDeadLetter waits until a record with the key is a dead letter of the named inbound (inbound.Spec.Name), and

@@ -12,12 +12,12 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/evolution"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // GoldenVersions fails the test if the application could not be deployed after its earlier releases, which the golden

@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // keyedCourses have a title that is unique within a partition key.

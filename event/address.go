@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 )
 
 // ErrNoTenant means that an operation requires a tenant, but the caller neither belongs to a tenant nor has selected

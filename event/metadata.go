@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 )
 
 // Metadata describes the circumstances of a command, such as the sales channel or the ID of a request. The sender sets

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 func TestParseMetadata(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 )
 
 // StreamID identifies the stream of one aggregate instance. It is unique within its aggregate type and tenant (see

@@ -21,12 +21,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/counters"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Config configures the gateway. If a field is not set, its value comes from its environment variable or from the

@@ -10,19 +10,18 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/counters"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // migratesCounters reports whether a process creates the schema of the shared limits at its start. These roles own the
 // other schemas, too, whereas the gateway's database user may have no permission to create one.
 func migratesCounters(settings *config.Settings) bool {
-	return deployment.HasRole(settings, config.RoleProject, config.RoleAPI)
+	return process.HasRole(settings, config.RoleProject, config.RoleAPI)
 }
 
 // openCounters returns the counters of the table's shared limits, and starts their maintenance. It returns nil if there
@@ -58,7 +57,7 @@ func openCounters(ctx context.Context, env *process.Env, table proxy.Table) (pro
 
 // doctor checks the routes file, and whether the gateway can count its shared limits in PostgreSQL.
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
-	if !deployment.HasRole(settings, role) {
+	if !process.HasRole(settings, role) {
 		return program.Diagnosis{}, nil
 	}
 

@@ -39,7 +39,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 

@@ -14,11 +14,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -44,7 +43,7 @@ func TestElasticsearch(t *testing.T) {
 // addIndex gives a list its search index, in the same way as the roles project and api get it from the feature.
 func addIndex(t testing.TB, side *searchtest.Side, databaseURL, prefix string) {
 	t.Helper()
-	prog, err := program.New(elasticsearch.Part(), program.PartOf(catalog.Entry{Type: side.List.Type}))
+	prog, err := program.New(elasticsearch.Part(), program.PartOf(program.Entry{Type: side.List.Type}))
 	require.NoError(t, err)
 	prog.Lists = []*listing.List{side.List}
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 var errIDInSubscriber = consumers.DeadLetter(fmt.Errorf("%w: a subscriber cannot use producer.WithID, because its "+

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Equal selects the rows whose field has the value. A repeated field must contain the value. Times cannot be compared

@@ -7,8 +7,10 @@
 // The package is part of cqrsflow's implementation. Applications should not import it, and its API is not supported.
 package topology
 
+import "github.com/cqrsflow/cqrsflow/internal/model/wire"
+
 // DefaultPrefix is the default prefix of the names of topics, groups and transactional IDs.
-const DefaultPrefix = "cqrsflow"
+const DefaultPrefix = wire.DefaultPrefix
 
 // Topics are the names of an aggregate type's topics. All have the same number of partitions.
 type Topics struct {
@@ -33,7 +35,7 @@ func TopicsOf(prefix, aggregate string) Topics {
 
 	base := prefix + "." + aggregate + "."
 	return Topics{
-		Commands:    base + "commands",
+		Commands:    wire.CommandsTopic(prefix, aggregate),
 		Events:      base + "events",
 		Outcomes:    base + "outcomes",
 		Snapshots:   base + "snapshots",

@@ -17,13 +17,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/user"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 var (

@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountfile"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // keysSetting is the setting whose keys encrypt the accounts file.

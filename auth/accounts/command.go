@@ -11,9 +11,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // userCmd groups the subcommands that manage users. All but Restore call the operations port of a process with the
@@ -32,8 +32,8 @@ type userCmd struct {
 
 // newUserCmd returns the "user" subcommands, with their shared flags initialized.
 func newUserCmd(prog *program.Program) userCmd {
-	opsFlags := func() subcommand.OpsFlags {
-		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Operator")}
+	opsFlags := func() cmdline.OpsFlags {
+		return cmdline.OpsFlags{Settings: cmdline.NewSettings("General", "Client", "Operator")}
 	}
 	userFlags := func() oneUserFlags { return oneUserFlags{OpsFlags: opsFlags()} }
 	return userCmd{
@@ -46,24 +46,24 @@ func newUserCmd(prog *program.Program) userCmd {
 		ResetFactor: userResetFactorCmd{oneUserFlags: userFlags()},
 		Forget:      userForgetCmd{oneUserFlags: userFlags()},
 		Restore: userRestoreCmd{
-			Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", keysSetting, "Operator"),
+			Settings: cmdline.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", keysSetting, "Operator"),
 		},
 	}
 }
 
 // oneUserFlags are the flags of the subcommands that act on a single user.
 type oneUserFlags struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	User string `arg:"" help:"The user's ID, as in 'user list', or e-mail address."`
 }
 
 // postAction requests an action, such as "lock", on the user, and sends body with the request. If the user is given by
 // e-mail address, it looks up the ID first. If result is nil, postAction prints a confirmation. Otherwise it decodes
 // the response into result.
-func (f *oneUserFlags) postAction(env *subcommand.Env, action string, body, result any) error {
+func (f *oneUserFlags) postAction(env *cmdline.Env, action string, body, result any) error {
 	byAddress := strings.Contains(f.User, "@")
 	if _, err := wire.ParseStreamID(f.User); err != nil && !byAddress {
-		return subcommand.UsageErrorf(
+		return cmdline.UsageErrorf(
 			"%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User)
 	}
 
@@ -100,7 +100,7 @@ func (f *oneUserFlags) postAction(env *subcommand.Env, action string, body, resu
 const maxStdinPassword = 64 << 10
 
 type userCreateCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	Email         string   `arg:"" help:"E-mail address of the user."`
 	Name          string   `required:"" help:"Name of the user."`
 	Roles         []string `help:"Roles of the user: admin, auditor, clerk, customer, and those in identity.roles."`
@@ -108,7 +108,7 @@ type userCreateCmd struct {
 	PasswordStdin bool     `name:"password-stdin" help:"Read the password from standard input. Otherwise a password is generated and printed."`
 }
 
-func (c *userCreateCmd) Run(env *subcommand.Env) error {
+func (c *userCreateCmd) Run(env *cmdline.Env) error {
 	api, err := c.Ops(env, "user create")
 	if err != nil {
 		return err
@@ -128,7 +128,7 @@ func (c *userCreateCmd) Run(env *subcommand.Env) error {
 		password = strings.TrimRight(string(input), "\n")
 		created.Password = ""
 		if password == "" {
-			return subcommand.UsageErrorf("no password on standard input")
+			return cmdline.UsageErrorf("no password on standard input")
 		}
 	}
 
@@ -152,16 +152,16 @@ func (c *userCreateCmd) Run(env *subcommand.Env) error {
 }
 
 type userListCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 }
 
-func (c *userListCmd) Run(e *subcommand.Env) error {
+func (c *userListCmd) Run(e *cmdline.Env) error {
 	api, err := c.Ops(e, "user list")
 	if err != nil {
 		return err
 	}
 
-	all, err := subcommand.AllPages[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
+	all, err := cmdline.AllPages[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
 	if err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ type userRolesCmd struct {
 	Roles []string `arg:"" optional:"" help:"The new roles: admin, auditor, clerk, customer, and those in identity.roles; without any, all roles are removed."`
 }
 
-func (c *userRolesCmd) Run(e *subcommand.Env) error {
+func (c *userRolesCmd) Run(e *cmdline.Env) error {
 	return c.postAction(e, "roles", map[string]any{"roles": append([]string{}, c.Roles...)}, nil)
 }
 
@@ -189,19 +189,19 @@ type userLockCmd struct {
 	Reason string `default:"locked_by_operator" help:"The reason, as one word such as reported_stolen."`
 }
 
-func (c *userLockCmd) Run(e *subcommand.Env) error {
+func (c *userLockCmd) Run(e *cmdline.Env) error {
 	return c.postAction(e, "lock", map[string]string{"reason": c.Reason}, nil)
 }
 
 type userUnlockCmd struct{ oneUserFlags }
 
-func (c *userUnlockCmd) Run(e *subcommand.Env) error {
+func (c *userUnlockCmd) Run(e *cmdline.Env) error {
 	return c.postAction(e, "unlock", struct{}{}, nil)
 }
 
 type userResetFactorCmd struct{ oneUserFlags }
 
-func (c *userResetFactorCmd) Run(e *subcommand.Env) error {
+func (c *userResetFactorCmd) Run(e *cmdline.Env) error {
 	return c.postAction(e, "reset-factor", struct{}{}, nil)
 }
 
@@ -210,9 +210,9 @@ type userForgetCmd struct {
 	Yes bool `help:"Confirm that the user is erased. This cannot be undone."`
 }
 
-func (c *userForgetCmd) Run(e *subcommand.Env) error {
+func (c *userForgetCmd) Run(e *cmdline.Env) error {
 	if !c.Yes {
-		return subcommand.UsageErrorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User)
+		return cmdline.UsageErrorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User)
 	}
 
 	var r identity.Receipt

@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // doctor implements program.Feature.Doctor. The checks run concurrently, so that a server that does not respond cannot
@@ -40,8 +40,8 @@ func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) 
 // has access to them.
 func checkTables(ctx context.Context, settings *config.Settings) (program.Diagnosis, error) {
 	diagnosis := program.Diagnosis{Subject: "accounts in PostgreSQL"}
-	runsMigrations := deployment.HasRole(settings, config.RoleProject, config.RoleAPI, role)
-	if !settings.Has("postgres.url") || (!runsMigrations && !deployment.IsPublic(settings)) {
+	runsMigrations := process.HasRole(settings, config.RoleProject, config.RoleAPI, role)
+	if !settings.Has("postgres.url") || (!runsMigrations && !process.IsPublic(settings)) {
 		return program.Diagnosis{}, nil
 	}
 

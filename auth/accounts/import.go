@@ -11,16 +11,16 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // maxReportedLines is the maximum number of invalid lines that an error lists.
 const maxReportedLines = 100
 
 type userImportCmd struct {
-	subcommand.OpsFlags
+	cmdline.OpsFlags
 	File string `arg:"" help:"File with one JSON object per line, or - for standard input. The fields are id, email, name and passwordHash, and optionally roles and language."`
 }
 
@@ -37,7 +37,7 @@ type importedLine struct {
 }
 
 // Run checks the whole file before it imports the first user, so that an invalid file changes nothing.
-func (c *userImportCmd) Run(env *subcommand.Env) error {
+func (c *userImportCmd) Run(env *cmdline.Env) error {
 	api, err := c.Ops(env, "user import")
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (c *userImportCmd) Run(env *subcommand.Env) error {
 	})
 }
 
-func (c *userImportCmd) read(env *subcommand.Env) ([]byte, error) {
+func (c *userImportCmd) read(env *cmdline.Env) ([]byte, error) {
 	const limit = 64 * bounded.MiB
 	if c.File == "-" {
 		return textfile.ReadAll(env.Stdin, limit)
@@ -106,7 +106,7 @@ func parseImport(content []byte, availableRoles []string) ([]importLine, error) 
 
 	switch {
 	case len(lines) == 0:
-		return nil, subcommand.UsageErrorf("the file contains no users")
+		return nil, cmdline.UsageErrorf("the file contains no users")
 	case len(faults) > 0:
 		reported := faults[:min(len(faults), maxReportedLines)]
 		return nil, fmt.Errorf("nothing was imported, because %d of %d lines are invalid:\n%s",
@@ -141,7 +141,7 @@ func (l importLine) check(availableRoles []string, seen firstLines) error {
 }
 
 // sendImport sends the lines in batches.
-func sendImport(env *subcommand.Env, api subcommand.Client, lines []importLine) ([]importedLine, error) {
+func sendImport(env *cmdline.Env, api cmdline.Client, lines []importLine) ([]importedLine, error) {
 	var results []importedLine
 	for batch := range slices.Chunk(lines, identity.MaxImportBatch) {
 		var request identity.ImportRequest

@@ -9,28 +9,28 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // loginFlags select the server of a login.
 type loginFlags struct {
-	Settings subcommand.Settings `embed:""`
+	Settings cmdline.Settings `embed:""`
 }
 
 func newLoginFlags() loginFlags {
-	return loginFlags{Settings: subcommand.NewSettings("General", "Client")}
+	return loginFlags{Settings: cmdline.NewSettings("General", "Client")}
 }
 
-func (f *loginFlags) find(env *subcommand.Env, subcommandName string) (*subcommand.Login, error) {
+func (f *loginFlags) find(env *cmdline.Env, subcommandName string) (*cmdline.Login, error) {
 	settings, err := f.Settings.Find(env, subcommandName, "server")
 	if err != nil {
 		return nil, err
 	}
 
-	return subcommand.LoginFor(env, settings.Client.Server)
+	return cmdline.LoginFor(env, settings.Client.Server)
 }
 
 type loginCmd struct {
@@ -38,7 +38,7 @@ type loginCmd struct {
 	Email string `arg:"" help:"Your e-mail address. The password and the code are read from standard input."`
 }
 
-func (c *loginCmd) Run(env *subcommand.Env) error {
+func (c *loginCmd) Run(env *cmdline.Env) error {
 	login, err := c.find(env, "login")
 	if err != nil {
 		return err
@@ -61,15 +61,15 @@ func (c *loginCmd) Run(env *subcommand.Env) error {
 }
 
 // authenticate asks for the password and, if the user has a second factor, for its code.
-func (c *loginCmd) authenticate(env *subcommand.Env, api subcommand.Client) (subcommand.Tokens, error) {
+func (c *loginCmd) authenticate(env *cmdline.Env, api cmdline.Client) (cmdline.Tokens, error) {
 	lines := textfile.NewScanner(env.Stdin)
 	password, err := readSecret(env, lines, "password")
 	if err != nil {
-		return subcommand.Tokens{}, err
+		return cmdline.Tokens{}, err
 	}
 
 	var issued struct {
-		subcommand.Tokens
+		cmdline.Tokens
 		Challenge string `json:"challenge"`
 	}
 	err = api.Post(env.Ctx, "/v1/auth/login", map[string]string{"email": c.Email, "password": password}, &issued)
@@ -79,7 +79,7 @@ func (c *loginCmd) authenticate(env *subcommand.Env, api subcommand.Client) (sub
 
 	code, err := readSecret(env, lines, "code of the second factor")
 	if err != nil {
-		return subcommand.Tokens{}, err
+		return cmdline.Tokens{}, err
 	}
 
 	err = api.Post(env.Ctx, "/v1/auth/mfa", map[string]string{"challenge": issued.Challenge, "code": code}, &issued)
@@ -87,7 +87,7 @@ func (c *loginCmd) authenticate(env *subcommand.Env, api subcommand.Client) (sub
 }
 
 // readSecret prompts on a terminal, without an echo. Otherwise, it returns the next of the lines.
-func readSecret(env *subcommand.Env, lines *bufio.Scanner, name string) (string, error) {
+func readSecret(env *cmdline.Env, lines *bufio.Scanner, name string) (string, error) {
 	file, isFile := env.Stdin.(*os.File)
 	if !isFile || !term.IsTerminal(int(file.Fd())) {
 		if lines.Scan() {
@@ -97,7 +97,7 @@ func readSecret(env *subcommand.Env, lines *bufio.Scanner, name string) (string,
 			return "", fmt.Errorf("read the %s: %w", name, err)
 		}
 
-		return "", subcommand.UsageErrorf("standard input has no line with the %s", name)
+		return "", cmdline.UsageErrorf("standard input has no line with the %s", name)
 	}
 
 	// In raw mode, Ctrl-C ends the read. As a signal, it would leave the terminal without its echo.
@@ -120,7 +120,7 @@ func readSecret(env *subcommand.Env, lines *bufio.Scanner, name string) (string,
 
 type logoutCmd struct{ loginFlags }
 
-func (c *logoutCmd) Run(env *subcommand.Env) error {
+func (c *logoutCmd) Run(env *cmdline.Env) error {
 	login, err := c.find(env, "logout")
 	if err != nil {
 		return err

@@ -12,10 +12,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // configureMails adds the mailer, the templates and the metric of mails to the configuration of the "identity" role.
@@ -133,7 +132,7 @@ func newTemplates(settings *config.Settings, cfg *Config) (*mail.Templates, erro
 // checkMails checks the templates and the SMTP server for `cqrsflow doctor`. It sends no mail.
 func checkMails(ctx context.Context, settings *config.Settings) (program.Diagnosis, error) {
 	cfg := config.Of[Config](settings)
-	if !deployment.HasRole(settings, role) {
+	if !process.HasRole(settings, role) {
 		return program.Diagnosis{}, nil
 	}
 

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // openRemoteKeys returns the public keys that the role "identity" serves at a URL.

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountfile"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -65,12 +65,12 @@ func describeMerged(merged accountdb.Merged) []string {
 // userRestoreCmd brings back the accounts that PostgreSQL has lost. Unlike the other subcommands of "user", it needs no
 // running process.
 type userRestoreCmd struct {
-	subcommand.OutputFlags
-	File     string              `arg:"" type:"path" help:"The accounts file that the latest backup has written."`
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	File     string           `arg:"" type:"path" help:"The accounts file that the latest backup has written."`
+	Settings cmdline.Settings `embed:""`
 }
 
-func (c *userRestoreCmd) Run(env *subcommand.Env) (err error) {
+func (c *userRestoreCmd) Run(env *cmdline.Env) (err error) {
 	const verb = "user restore"
 	settings, stop, err := c.Settings.FindOrStart(env, verb, "kafka.brokers", "postgres.url", keysSetting)
 	if err != nil {
@@ -82,13 +82,13 @@ func (c *userRestoreCmd) Run(env *subcommand.Env) (err error) {
 		return err
 	}
 
-	client, err := subcommand.Kafka(settings)
+	client, err := cmdline.Kafka(settings)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 
-	if err := subcommand.Record(env.Ctx, settings, verb, ""); err != nil {
+	if err := cmdline.Record(env.Ctx, settings, verb, ""); err != nil {
 		return err
 	}
 

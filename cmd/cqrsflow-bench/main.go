@@ -16,12 +16,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
 func main() {
-	benchmarks := tool.Tool{
+	benchmarks := cmdline.Tool{
 		Name:        "cqrsflow-bench",
 		Description: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.",
 		Grammar: func(prog *program.Program) (any, []kong.Option) {

@@ -10,7 +10,6 @@ package elasticsearch
 
 import (
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
@@ -33,7 +32,7 @@ func Part(indexes ...Index) cqrsflow.Part { return Config{}.Part(indexes...) }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part(indexes ...Index) cqrsflow.Part {
-	var domain catalog.Entry
+	var domain program.Entry
 	for _, index := range indexes {
 		domain.Indexes = append(domain.Indexes, index.projection)
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/indexing"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // FromEvents defines an index of events, which is filled straight from the events topics, and needs no list. Each

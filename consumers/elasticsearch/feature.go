@@ -20,12 +20,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 // checkTimeout limits the requests that must not delay a start or an erasure if Elasticsearch hangs.
@@ -114,7 +113,7 @@ func (s searcher) DeleteAll(ctx context.Context) error {
 
 // preflight checks the settings of the client, if the process fills or searches the indexes.
 func preflight(_ *program.Program, settings *config.Settings) error {
-	if !isConfigured(settings) || !deployment.HasRole(settings, config.RoleProject, config.RoleAPI) {
+	if !isConfigured(settings) || !process.HasRole(settings, config.RoleProject, config.RoleAPI) {
 		return nil
 	}
 
@@ -203,7 +202,7 @@ func isBuilt(ctx context.Context, settings *config.Settings, index indexing.Inde
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	diagnosis := program.Diagnosis{Subject: "search"}
 	isUsed := isConfigured(settings) || len(prog.Indexes) > 0
-	if !isUsed || !deployment.HasRole(settings, config.RoleProject, config.RoleAPI) {
+	if !isUsed || !process.HasRole(settings, config.RoleProject, config.RoleAPI) {
 		return program.Diagnosis{}, nil
 	}
 
@@ -224,7 +223,7 @@ func doctor(ctx context.Context, prog *program.Program, settings *config.Setting
 	// The checks run concurrently, because two of them create indexes, which takes seconds on a busy cluster.
 	var accessErr, indexesErr error
 	var checks sync.WaitGroup
-	checks.Go(func() { accessErr = client.CheckAccess(ctx, deployment.HasRole(settings, config.RoleProject)) })
+	checks.Go(func() { accessErr = client.CheckAccess(ctx, process.HasRole(settings, config.RoleProject)) })
 	checks.Go(func() { indexesErr = checkIndexes(ctx, prog, settings, client) })
 	diagnosis.Notes = describeAbandoned(ctx, settings, client)
 	checks.Wait()
@@ -239,7 +238,7 @@ func checkIndexes(ctx context.Context, prog *program.Program, settings *config.S
 		}
 	}
 
-	if !deployment.HasRole(settings, config.RoleProject) {
+	if !process.HasRole(settings, config.RoleProject) {
 		return nil
 	}
 

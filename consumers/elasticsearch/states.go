@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/indexing"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 

@@ -18,13 +18,12 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // Config configures the reply topics. If a field is not set, its value comes from its environment variable or from the
@@ -142,7 +141,7 @@ func createTopics(ctx context.Context, env *process.Env, routes []route) error {
 func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	diagnosis := program.Diagnosis{Subject: "replies"}
 	routes := routesOf(settings)
-	if len(routes) == 0 || !deployment.HasRole(settings, config.RoleProject) {
+	if len(routes) == 0 || !process.HasRole(settings, config.RoleProject) {
 		return program.Diagnosis{}, nil
 	}
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // Build fills the read models that this release needs, while another release still runs. It runs no consumer with

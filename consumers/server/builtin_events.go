@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // Several aggregates can have the built-in events decider.Forgotten and decider.Deleted, so their types do not tell

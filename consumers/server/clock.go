@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // clockCheckInterval is how often a process compares its clock with the clock of PostgreSQL.
@@ -14,7 +14,7 @@ const clockCheckInterval = time.Minute
 // ReachedTime returns the application's time that both this process and PostgreSQL have reached. It needs the role
 // "api" or "project".
 func (g *Groups) ReachedTime(ctx context.Context) (time.Time, error) {
-	databaseTime, err := deployment.DatabaseTime(ctx, g.Store.Pool())
+	databaseTime, err := process.DatabaseTime(ctx, g.Store.Pool())
 	return g.env.Clock.Reached(databaseTime), err
 }
 
@@ -23,7 +23,7 @@ func (g *Groups) ReachedTime(ctx context.Context) (time.Time, error) {
 func (g *Groups) watchClock(ctx context.Context) error {
 	for {
 		// Other components report that PostgreSQL is unavailable.
-		if problem, _ := deployment.CompareClocks(ctx, g.env.Clock, g.Store.Pool()); problem != "" {
+		if problem, _ := process.CompareClocks(ctx, g.env.Clock, g.Store.Pool()); problem != "" {
 			g.env.Log.Error("a clock is wrong", "problem", problem)
 		}
 

@@ -6,8 +6,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Deadline sends a command to each stream of a list when the time in a field of its state has come.

@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/base/metrics"
 )
 
 // consumerMetrics contains the Prometheus metrics that count the work of consumers.

@@ -4,7 +4,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Outbound is an outbound topic, as package outbound passes it to the core. It runs as a reactor.

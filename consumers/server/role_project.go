@@ -11,9 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // enabled returns the definitions that the settings have not turned off.
@@ -29,7 +28,7 @@ func (g *Groups) openStore(ctx context.Context) error {
 		return err
 	}
 
-	check := deployment.DatabaseCheck{Settings: g.env.Settings, Client: g.Client, TopicIDs: g.cfg.TopicIDs}
+	check := process.DatabaseCheck{Settings: g.env.Settings, Client: g.Client, TopicIDs: g.cfg.TopicIDs}
 	if err := check.Run(ctx, store); err != nil {
 		store.Close()
 		return err

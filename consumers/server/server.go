@@ -15,15 +15,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/monitor"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

@@ -12,11 +12,11 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/erasure"
+	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keybackup"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // restoreKeys implements program.KeyBackup.Restore.

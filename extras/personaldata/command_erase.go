@@ -12,24 +12,24 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // apiFlags are the flags of the subcommands that call the HTTP API of a running system.
 type apiFlags struct {
-	Aggregates []string            `placeholder:"TYPE" help:"Search only these aggregate types for the subject. Required for a number that is the ID of a stream in several types."`
-	Tenant     string              `help:"The tenant. Without it, only streams that belong to no tenant are searched."`
-	Wait       time.Duration       `default:"30s" help:"How long to wait for commands and read models, from 1s to 50s."`
-	Settings   subcommand.Settings `embed:""`
+	Aggregates []string         `placeholder:"TYPE" help:"Search only these aggregate types for the subject. Required for a number that is the ID of a stream in several types."`
+	Tenant     string           `help:"The tenant. Without it, only streams that belong to no tenant are searched."`
+	Wait       time.Duration    `default:"30s" help:"How long to wait for commands and read models, from 1s to 50s."`
+	Settings   cmdline.Settings `embed:""`
 }
 
 func newAPIFlags() apiFlags {
-	return apiFlags{Settings: subcommand.NewSettings("General", "Client", "Operator")}
+	return apiFlags{Settings: cmdline.NewSettings("General", "Client", "Operator")}
 }
 
 // call sends a request, and decodes the response into result.
-func (f *apiFlags) call(env *subcommand.Env, method, path string, query url.Values, result any) error {
+func (f *apiFlags) call(env *cmdline.Env, method, path string, query url.Values, result any) error {
 	settings, err := f.Settings.Find(env, "personal-data", "server", "token")
 	if err != nil {
 		return err
@@ -41,9 +41,9 @@ func (f *apiFlags) call(env *subcommand.Env, method, path string, query url.Valu
 
 	query.Set("wait", f.Wait.String())
 	ctx := principal.WithTenant(env.Ctx, f.Tenant)
-	err = subcommand.API(settings).Call(ctx, method, path, query, nil, result)
-	if problem, ok := errors.AsType[*subcommand.Problem](err); ok && problem.Code == api.CodeNoTenant {
-		return subcommand.UsageError{Err: errors.New("the data belongs to tenants; name one with --tenant")}
+	err = cmdline.API(settings).Call(ctx, method, path, query, nil, result)
+	if problem, ok := errors.AsType[*cmdline.Problem](err); ok && problem.Code == api.CodeNoTenant {
+		return cmdline.UsageError{Err: errors.New("the data belongs to tenants; name one with --tenant")}
 	}
 
 	if err != nil && path == erasePath {
@@ -58,16 +58,16 @@ type eraseCmd struct {
 	Stream  string `placeholder:"AGGREGATE/ID" help:"Instead of a subject, erase all subjects in this stream."`
 	DryRun  bool   `help:"Only list the streams that would be erased."`
 	Yes     bool   `help:"Confirm that the data is erased. This cannot be undone."`
-	subcommand.OutputFlags
+	cmdline.OutputFlags
 	apiFlags
 }
 
-func (c *eraseCmd) Run(env *subcommand.Env) error {
+func (c *eraseCmd) Run(env *cmdline.Env) error {
 	switch {
 	case (c.Subject == "") == (c.Stream == ""):
-		return subcommand.UsageError{Err: errors.New("name either a subject, or a stream with --stream AGGREGATE/ID")}
+		return cmdline.UsageError{Err: errors.New("name either a subject, or a stream with --stream AGGREGATE/ID")}
 	case !c.Yes && !c.DryRun:
-		return subcommand.UsageError{
+		return cmdline.UsageError{
 			Err: errors.New("this cannot be undone; add --yes to confirm, or --dry-run to list the streams first"),
 		}
 	}
@@ -92,7 +92,7 @@ func (c *eraseCmd) Run(env *subcommand.Env) error {
 	}
 
 	if receipt.Status == StatusNoData || len(receipt.Pending) > 0 {
-		return subcommand.Failed{}
+		return cmdline.Failed{}
 	}
 
 	return nil
@@ -106,7 +106,7 @@ func explainUnfinished(ctx context.Context, err error) error {
 		return errors.New("interrupted: " + advice)
 	}
 
-	if problem, ok := errors.AsType[*subcommand.Problem](err); ok && problem.Status < http.StatusInternalServerError {
+	if problem, ok := errors.AsType[*cmdline.Problem](err); ok && problem.Status < http.StatusInternalServerError {
 		return err
 	}
 
@@ -123,19 +123,19 @@ type exportCmd struct {
 	apiFlags
 }
 
-func (c *exportCmd) Run(env *subcommand.Env) error {
+func (c *exportCmd) Run(env *cmdline.Env) error {
 	var data SubjectData
 	if err := c.call(env, http.MethodGet, exportPath, url.Values{"subject": {c.Subject}}, &data); err != nil {
 		return err
 	}
 
-	if err := (subcommand.OutputFlags{JSON: true}).Print(env, data, nil); err != nil {
+	if err := (cmdline.OutputFlags{JSON: true}).Print(env, data, nil); err != nil {
 		return err
 	}
 
 	if len(data.Streams) == 0 {
 		fmt.Fprintf(env.Stderr, "No personal data of the subject %q was found. Check the ID.\n", c.Subject)
-		return subcommand.Failed{}
+		return cmdline.Failed{}
 	}
 
 	fmt.Fprintln(env.Stderr, "Outside the subject's own stream, the export has only the events with a personal field "+

@@ -8,8 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keybackup"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // importKeysCmd brings back the keys that PostgreSQL has lost.
@@ -25,7 +24,7 @@ Repeat all erasures that were requested while keys were missing, because they ma
 `
 
 // Run does not use withStore, because the tables do not exist yet if the database is new.
-func (c *importKeysCmd) Run(env *subcommand.Env) (err error) {
+func (c *importKeysCmd) Run(env *cmdline.Env) (err error) {
 	settings, stop, err := c.Settings.FindOrStart(env, "personal-data import-keys",
 		"kafka.brokers", "postgres.url", keystore.KeysSetting)
 	if err != nil {
@@ -33,7 +32,7 @@ func (c *importKeysCmd) Run(env *subcommand.Env) (err error) {
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 
-	client, err := subcommand.Kafka(settings)
+	client, err := cmdline.Kafka(settings)
 	if err != nil {
 		return err
 	}
@@ -45,7 +44,7 @@ func (c *importKeysCmd) Run(env *subcommand.Env) (err error) {
 	}
 	defer store.Close()
 
-	if err := subcommand.Record(env.Ctx, settings, "personal-data import-keys", ""); err != nil {
+	if err := cmdline.Record(env.Ctx, settings, "personal-data import-keys", ""); err != nil {
 		return err
 	}
 
@@ -57,7 +56,7 @@ func (c *importKeysCmd) Run(env *subcommand.Env) (err error) {
 
 	return c.Print(env, imported, func(w io.Writer) {
 		fmt.Fprintf(w, "Read %s keys, of which %s were new or changed. Recorded erasures destroyed %s keys again.\n%s",
-			progress.Count(imported.Read), progress.Count(imported.Changed), progress.Count(imported.ErasedAgain),
+			cmdline.Count(imported.Read), cmdline.Count(imported.Changed), cmdline.Count(imported.ErasedAgain),
 			nextStepsAfterImport)
 	})
 }

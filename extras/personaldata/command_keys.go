@@ -10,25 +10,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
 // keyStoreFlags are the flags of the subcommands that work directly on the table of keys.
 type keyStoreFlags struct {
-	subcommand.OutputFlags
-	Settings subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Settings cmdline.Settings `embed:""`
 }
 
 func newKeyStoreFlags(prog *program.Program, extraSections ...string) keyStoreFlags {
-	return keyStoreFlags{Settings: subcommand.DecryptingSettings(prog, append(extraSections, "General")...)}
+	return keyStoreFlags{Settings: cmdline.DecryptingSettings(prog, append(extraSections, "General")...)}
 }
 
 // withStore calls use with the key store of the configured system, or of a running or stopped dev. It fails if the
 // tables do not exist, because the settings then probably name the wrong database.
 func (f *keyStoreFlags) withStore(
-	env *subcommand.Env, name string, use func(*config.Settings, *keystore.Store) error,
+	env *cmdline.Env, name string, use func(*config.Settings, *keystore.Store) error,
 ) (err error) {
 	settings, stop, err := f.Settings.FindOrStart(env, "personal-data "+name, "postgres.url", keystore.KeysSetting)
 	if err != nil {
@@ -57,7 +56,7 @@ func (f *keyStoreFlags) withStore(
 
 type statusCmd struct{ keyStoreFlags }
 
-func (c *statusCmd) Run(env *subcommand.Env) error {
+func (c *statusCmd) Run(env *cmdline.Env) error {
 	return c.withStore(env, "status", func(_ *config.Settings, store *keystore.Store) error {
 		status, err := store.Status(env.Ctx)
 		if err != nil {
@@ -74,10 +73,10 @@ func (c *statusCmd) Run(env *subcommand.Env) error {
 
 func printStatus(w io.Writer, status keystore.Status) {
 	fmt.Fprintf(w, "Data keys: %s live, %s erased, %s lost\n",
-		progress.Count(status.Live), progress.Count(status.Erased), progress.Count(status.Lost))
+		cmdline.Count(status.Live), cmdline.Count(status.Erased), cmdline.Count(status.Lost))
 	if status.Retained > 0 {
 		fmt.Fprintf(w, "Erased keys that are retained for reactors, subscribers and outbound topics: %s\n",
-			progress.Count(status.Retained))
+			cmdline.Count(status.Retained))
 	}
 
 	fmt.Fprintln(w)
@@ -91,19 +90,19 @@ func printStatus(w io.Writer, status keystore.Status) {
 			state = "NOT configured"
 		}
 
-		fmt.Fprintf(w, "%s\t%s\t%s\n", key.ID, progress.Count(key.Keys), state)
+		fmt.Fprintf(w, "%s\t%s\t%s\n", key.ID, cmdline.Count(key.Keys), state)
 	}
 }
 
 type rotateCmd struct{ keyStoreFlags }
 
-func (c *rotateCmd) Run(env *subcommand.Env) error {
+func (c *rotateCmd) Run(env *cmdline.Env) error {
 	return c.withStore(env, "rotate", func(settings *config.Settings, store *keystore.Store) error {
-		if err := subcommand.Record(env.Ctx, settings, "personal-data rotate", ""); err != nil {
+		if err := cmdline.Record(env.Ctx, settings, "personal-data rotate", ""); err != nil {
 			return err
 		}
 
-		bar := progress.New(env.Stderr).Bar("rotating", 0)
+		bar := cmdline.NewDisplay(env.Stderr).Bar("rotating", 0)
 		defer bar.Abandon()
 
 		rotation, err := store.Rotate(env.Ctx, bar.Set)
@@ -114,7 +113,7 @@ func (c *rotateCmd) Run(env *subcommand.Env) error {
 		bar.Done()
 		err = c.Print(env, rotation, func(w io.Writer) {
 			fmt.Fprintf(w, "Wrapped %s data keys with the key %s.\n",
-				progress.Count(rotation.Rewrapped), rotation.WrappingKey)
+				cmdline.Count(rotation.Rewrapped), rotation.WrappingKey)
 			if rotation.Remaining == 0 {
 				fmt.Fprintln(w, "No data key needs another wrapping key. Take a backup before you remove the old one.")
 			}

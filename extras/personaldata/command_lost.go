@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -38,7 +37,7 @@ Repeat all erasures since the keys went missing, because they may have missed th
 docs/runbook/missing-keys.md explains how to save or erase the remaining data.
 `
 
-func (c *declareLostCmd) Run(env *subcommand.Env) error {
+func (c *declareLostCmd) Run(env *cmdline.Env) error {
 	return c.withStore(env, "declare-lost", func(settings *config.Settings, store *keystore.Store) error {
 		found, err := c.find(env, settings, store)
 		if err != nil {
@@ -59,7 +58,7 @@ func (c *declareLostCmd) Run(env *subcommand.Env) error {
 			return err
 		}
 		if c.Confirm == 0 && found.Missing > 0 {
-			return subcommand.Failed{}
+			return cmdline.Failed{}
 		}
 
 		return nil
@@ -68,7 +67,7 @@ func (c *declareLostCmd) Run(env *subcommand.Env) error {
 
 // find returns the keys that the flags select. If the number in --confirm is right, the result lists all missing keys.
 func (c *declareLostCmd) find(
-	env *subcommand.Env, settings *config.Settings, store *keystore.Store,
+	env *cmdline.Env, settings *config.Settings, store *keystore.Store,
 ) (keystore.ScanResult, error) {
 	if c.WrappingKey != "" {
 		count, listed, err := store.FindWrappedBy(env.Ctx, c.WrappingKey, int64(c.Show))
@@ -76,16 +75,16 @@ func (c *declareLostCmd) find(
 	}
 
 	if err := settings.RequireKeys("personal-data declare-lost", "kafka.brokers"); err != nil {
-		return keystore.ScanResult{}, subcommand.UsageError{Err: err}
+		return keystore.ScanResult{}, cmdline.UsageError{Err: err}
 	}
 
-	client, err := subcommand.Kafka(settings)
+	client, err := cmdline.Kafka(settings)
 	if err != nil {
 		return keystore.ScanResult{}, err
 	}
 	defer client.Close()
 
-	bar := progress.New(env.Stderr).Bar("reading the log", 0)
+	bar := cmdline.NewDisplay(env.Stderr).Bar("reading the log", 0)
 	defer bar.Abandon()
 	found, err := keystore.Scan(env.Ctx, keystore.ScanConfig{
 		Client:      client,
@@ -105,7 +104,7 @@ func (c *declareLostCmd) find(
 
 // declare checks the confirmation, and records the keys as lost.
 func (c *declareLostCmd) declare(
-	env *subcommand.Env, settings *config.Settings, store *keystore.Store, found keystore.ScanResult,
+	env *cmdline.Env, settings *config.Settings, store *keystore.Store, found keystore.ScanResult,
 ) (int64, error) {
 	switch {
 	case c.Confirm != found.Missing:
@@ -117,7 +116,7 @@ func (c *declareLostCmd) declare(
 	}
 
 	details := fmt.Sprintf("%d keys", found.Missing)
-	if err := subcommand.Record(env.Ctx, settings, "personal-data declare-lost", details); err != nil {
+	if err := cmdline.Record(env.Ctx, settings, "personal-data declare-lost", details); err != nil {
 		return 0, err
 	}
 
@@ -129,15 +128,15 @@ func (c *declareLostCmd) declare(
 }
 
 func (c *declareLostCmd) print(w io.Writer, result lostKeys) {
-	count := progress.Count(result.Missing)
+	count := cmdline.Count(result.Missing)
 	switch {
 	case c.WrappingKey != "":
 		fmt.Fprintf(w, "%s keys need the wrapping key %s.\n", count, c.WrappingKey)
 	case result.Missing == 0:
-		fmt.Fprintf(w, "The events need %s keys, and none is missing.\n", progress.Count(result.Needed))
+		fmt.Fprintf(w, "The events need %s keys, and none is missing.\n", cmdline.Count(result.Needed))
 	default:
 		fmt.Fprintf(w, "The events need %s keys, of which %s are missing, from %s to %s.\n",
-			progress.Count(result.Needed), count, result.From.Format(time.RFC3339), result.To.Format(time.RFC3339))
+			cmdline.Count(result.Needed), count, result.From.Format(time.RFC3339), result.To.Format(time.RFC3339))
 	}
 
 	if result.Missing == 0 {
@@ -152,7 +151,7 @@ func (c *declareLostCmd) print(w io.Writer, result lostKeys) {
 	}
 
 	if unlisted := result.Missing - int64(len(result.Listed)); unlisted > 0 {
-		fmt.Fprintf(w, "… and %s more; --show lists them\n", progress.Count(unlisted))
+		fmt.Fprintf(w, "… and %s more; --show lists them\n", cmdline.Count(unlisted))
 	}
 
 	if c.Confirm == 0 {
@@ -161,5 +160,5 @@ func (c *declareLostCmd) print(w io.Writer, result lostKeys) {
 		return
 	}
 
-	fmt.Fprintf(w, "\nRecorded %s keys as lost.\n%s", progress.Count(result.Declared), nextStepsAfterLostKeys)
+	fmt.Fprintf(w, "\nRecorded %s keys as lost.\n%s", cmdline.Count(result.Declared), nextStepsAfterLostKeys)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 const (

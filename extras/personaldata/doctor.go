@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // recentOffsets is the number of offsets at the end of each partition whose keys `cqrsflow doctor` looks up. A database
@@ -23,7 +23,7 @@ const recentOffsets = 1000
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	// The general checks report missing settings.
 	isConfigured := settings.Has("postgres.url") && settings.Has(keystore.KeysSetting)
-	if !isConfigured || !deployment.HasRole(settings, keyRoles...) {
+	if !isConfigured || !process.HasRole(settings, keyRoles...) {
 		return program.Diagnosis{}, nil
 	}
 
@@ -98,7 +98,7 @@ func checkRecentEvents(
 		return nil
 	}
 
-	client, err := subcommand.Kafka(settings)
+	client, err := cmdline.Kafka(settings)
 	if err != nil {
 		return err
 	}

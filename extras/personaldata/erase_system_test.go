@@ -34,13 +34,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway"
 	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotelapp"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -510,14 +510,14 @@ func TestEraseInApplication(t *testing.T) {
 			args, output string
 			err          any
 		}{
-			{"erase cli", "", new(subcommand.UsageError)},
-			{"erase --yes", "", new(subcommand.UsageError)},
+			{"erase cli", "", new(cmdline.UsageError)},
+			{"erase --yes", "", new(cmdline.UsageError)},
 			{"erase cli --dry-run", "stay/cli: keys destroyed 0, keys remaining 1", nil},
 			{"export cli", name, nil},
-			{"erase clj --yes", "No personal data", new(subcommand.Failed)},
-			{"erase held --yes", "is not complete", new(subcommand.Failed)},
+			{"erase clj --yes", "No personal data", new(cmdline.Failed)},
+			{"erase held --yes", "is not complete", new(cmdline.Failed)},
 			{"erase --stream stay/cli --yes --json", `"status": "complete"`, nil},
-			{"export cli --json", `"streams": []`, new(subcommand.Failed)},
+			{"export cli --json", `"streams": []`, new(cmdline.Failed)},
 		} {
 			args := step.args + " --tenant acme --token t --by support --server " + server.URL
 			output, err := runPersonalData(t.Context(), t, parts, args)
@@ -610,7 +610,7 @@ func runPersonalData(ctx context.Context, t *testing.T, parts []cqrsflow.Part, a
 	require.NoError(t, err)
 
 	var stdout, stderr bytes.Buffer
-	err = parsed.Run(&subcommand.Env{Stdout: &stdout, Stderr: &stderr, Program: prog, Ctx: ctx})
+	err = parsed.Run(&cmdline.Env{Stdout: &stdout, Stderr: &stderr, Program: prog, Ctx: ctx})
 	return stdout.String(), err
 }
 

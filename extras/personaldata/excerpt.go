@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // subjectFilter selects the data of a subject in the messages of one stream.

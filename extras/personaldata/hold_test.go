@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestALegalHoldStopsAHandlerThatErases(t *testing.T) {

@@ -20,14 +20,13 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keybackup"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
-	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Config configures the feature. If a field is not set, its value comes from its environment variable or from the
@@ -84,7 +83,7 @@ func (c Config) Part() cqrsflow.Part {
 
 // checkSettings reports the settings that the roles of a process require but that are missing.
 func checkSettings(settings *config.Settings, local bool) error {
-	if local || !deployment.HasRole(settings, keyRoles...) {
+	if local || !process.HasRole(settings, keyRoles...) {
 		return nil
 	}
 
@@ -173,7 +172,7 @@ func connect(ctx context.Context, env *process.Env, store *keystore.Store) error
 // serve returns the HTTP operations, and starts the background work of the role "project".
 func serve(ctx context.Context, services *program.Services, store *keystore.Store) (program.Served, error) {
 	s := service{services}
-	served := program.Served{API: apiserver.Extensions{Operations: s.operations()}}
+	served := program.Served{API: api.Extensions{Operations: s.operations()}}
 	if !services.Has(config.RoleProject) {
 		return served, nil
 	}

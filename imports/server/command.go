@@ -6,35 +6,34 @@ import (
 	"log/slog"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // Command is the subcommand `import`.
 type Command struct {
-	subcommand.OutputFlags
+	cmdline.OutputFlags
 	Source
-	DryRun   bool                `name:"dry-run" help:"Only check the file, and name the consumers that would call other systems. Needs no server."`
-	Refused  string              `type:"path" placeholder:"FILE" help:"Write the rows that were not applied to a file, with the reasons. It can be corrected and imported."`
-	NoWait   bool                `name:"no-wait" help:"End when the last row is decided, without waiting for read models or reporting dead letters."`
-	Settings subcommand.Settings `embed:""`
+	DryRun   bool             `name:"dry-run" help:"Only check the file, and name the consumers that would call other systems. Needs no server."`
+	Refused  string           `type:"path" placeholder:"FILE" help:"Write the rows that were not applied to a file, with the reasons. It can be corrected and imported."`
+	NoWait   bool             `name:"no-wait" help:"End when the last row is decided, without waiting for read models or reporting dead letters."`
+	Settings cmdline.Settings `embed:""`
 }
 
 // NewCommand returns the subcommand with the flags for its settings.
 func NewCommand() Command {
-	return Command{Settings: subcommand.NewSettings("General", "Kafka", "Postgres", "Principals", "Operator")}
+	return Command{Settings: cmdline.NewSettings("General", "Kafka", "Postgres", "Principals", "Operator")}
 }
 
 // Run checks the file, imports it, and prints the report.
-func (c *Command) Run(env *subcommand.Env) error {
+func (c *Command) Run(env *cmdline.Env) error {
 	settings, err := c.findSettings(env)
 	if err != nil {
 		return err
 	}
 
-	display := progress.New(env.Stderr)
+	display := cmdline.NewDisplay(env.Stderr)
 	checked, err := c.Check(env, settings, display)
 	if err != nil {
 		return err
@@ -46,12 +45,12 @@ func (c *Command) Run(env *subcommand.Env) error {
 		return c.Print(env, preview, preview.write)
 	}
 
-	return subcommand.WithPublisher(env, settings, checked.reach.Logs, func(sender producerserver.Sender) error {
+	return cmdline.WithPublisher(env, settings, checked.reach.Logs, func(sender producerserver.Sender) error {
 		return c.send(env, checked, System{Settings: settings, Program: env.Program, Sender: sender}, display)
 	})
 }
 
-func (c *Command) findSettings(env *subcommand.Env) (*config.Settings, error) {
+func (c *Command) findSettings(env *cmdline.Env) (*config.Settings, error) {
 	if c.DryRun {
 		return c.Settings.Load(env, false)
 	}
@@ -60,11 +59,11 @@ func (c *Command) findSettings(env *subcommand.Env) (*config.Settings, error) {
 }
 
 // send imports the file into a system that has no connections yet.
-func (c *Command) send(env *subcommand.Env, checked *Checked, system System, display *progress.Display) (err error) {
+func (c *Command) send(env *cmdline.Env, checked *Checked, system System, display *cmdline.Display) (err error) {
 	if system.Kafka, err = system.Settings.Kafka.Options(); err != nil {
 		return err
 	}
-	if system.Client, err = subcommand.Kafka(system.Settings); err != nil {
+	if system.Client, err = cmdline.Kafka(system.Settings); err != nil {
 		return err
 	}
 	defer system.Client.Close()
@@ -85,7 +84,7 @@ func (c *Command) send(env *subcommand.Env, checked *Checked, system System, dis
 	}
 
 	details := fmt.Sprintf("%s with %d commands", checked.name, checked.plan.Commands)
-	if err := subcommand.Record(env.Ctx, system.Settings, "import", details); err != nil {
+	if err := cmdline.Record(env.Ctx, system.Settings, "import", details); err != nil {
 		return err
 	}
 

@@ -17,11 +17,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Source says which file is imported, and how it is read.
@@ -62,10 +61,10 @@ func (c *Checked) Close() {
 
 // CheckWithFirstImport is Source.Check for the program's first import, without flags.
 func CheckWithFirstImport(
-	env *subcommand.Env, path string, settings *config.Settings, display *progress.Display,
+	env *cmdline.Env, path string, settings *config.Settings, display *cmdline.Display,
 ) (*Checked, error) {
 	if len(env.Program.Imports) == 0 {
-		return nil, subcommand.UsageErrorf("this program has no imports.Part; start dev without --import, " +
+		return nil, cmdline.UsageErrorf("this program has no imports.Part; start dev without --import, " +
 			"and then run `cqrsflow import AGGREGATE/COMMAND FILE`")
 	}
 
@@ -74,7 +73,7 @@ func CheckWithFirstImport(
 }
 
 // Check reads the whole file, and checks its commands. It needs no server.
-func (s *Source) Check(env *subcommand.Env, settings *config.Settings, display *progress.Display) (*Checked, error) {
+func (s *Source) Check(env *cmdline.Env, settings *config.Settings, display *cmdline.Display) (*Checked, error) {
 	cfg := plan.Config{Tenant: s.Tenant, EventBytes: int(settings.Processor.EventBytes)}
 	columns, err := s.choose(env, &cfg)
 	if err != nil {
@@ -124,9 +123,9 @@ func (s *Source) Check(env *subcommand.Env, settings *config.Settings, display *
 }
 
 // choose sets the Spec and the Types. For an import without code, it returns the columns that complete the Spec.
-func (s *Source) choose(env *subcommand.Env, cfg *plan.Config) (*plan.Columns, error) {
+func (s *Source) choose(env *cmdline.Env, cfg *plan.Config) (*plan.Columns, error) {
 	if s.Tenant != "" && !env.Program.Tenants {
-		return nil, subcommand.UsageErrorf("--tenant: this program has no tenants")
+		return nil, cmdline.UsageErrorf("--tenant: this program has no tenants")
 	}
 
 	aggregateName, commandName, isCommand := strings.Cut(s.Name, "/")
@@ -140,12 +139,12 @@ func (s *Source) choose(env *subcommand.Env, cfg *plan.Config) (*plan.Columns, e
 		return nil, err
 	}
 
-	command, err := subcommand.CommandType(aggregate, commandName)
+	command, err := cmdline.CommandType(aggregate, commandName)
 	if err != nil {
 		return nil, err
 	}
 	if s.Stream == "" {
-		return nil, subcommand.UsageErrorf("name the column that identifies the %s with --stream", aggregate.Name)
+		return nil, cmdline.UsageErrorf("name the column that identifies the %s with --stream", aggregate.Name)
 	}
 
 	columns := &plan.Columns{
@@ -170,11 +169,11 @@ func (s *Source) findSpec(all []imports.Spec, found *imports.Spec) error {
 			choices = append(choices, spec.Name)
 		}
 
-		return subcommand.UsageErrorf("there is no import %q; write %s", s.Name, strings.Join(choices, ", or "))
+		return cmdline.UsageErrorf("there is no import %q; write %s", s.Name, strings.Join(choices, ", or "))
 	}
 
 	if s.Stream+s.Time+s.IDs != "" || len(s.Key)+len(s.Column)+len(s.Ignore) > 0 {
-		return subcommand.UsageErrorf("the import %s chooses its columns itself; --stream, --key, --time, --column, "+
+		return cmdline.UsageErrorf("the import %s chooses its columns itself; --stream, --key, --time, --column, "+
 			"--ignore and --ids are for AGGREGATE/COMMAND", s.Name)
 	}
 
@@ -191,14 +190,14 @@ func (s *Source) options(columns []string) (options table.Options, err error) {
 	}
 	if s.TimeZone != "" { // Without a zone, a file of refused rows keeps the one that it was read with.
 		if options.Zone, err = time.LoadLocation(s.TimeZone); err != nil {
-			return options, subcommand.UsageErrorf("--time-zone: %w; write a name such as Europe/Berlin", err)
+			return options, cmdline.UsageErrorf("--time-zone: %w; write a name such as Europe/Berlin", err)
 		}
 	}
 
 	// The decoder of UTF-8 would replace invalid bytes, whereas the default refuses them.
 	encoding, err := htmlindex.Get(cmp.Or(s.Encoding, "utf-8"))
 	if err != nil {
-		return options, subcommand.UsageErrorf("--encoding %q is unknown; write one such as windows-1252", s.Encoding)
+		return options, cmdline.UsageErrorf("--encoding %q is unknown; write one such as windows-1252", s.Encoding)
 	}
 	if encoding != unicode.UTF8 {
 		options.Encoding = encoding

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // refusedFile receives the rows that were not applied.
@@ -22,7 +22,7 @@ func createRefusedFile(path, sourcePath string, source *table.File) (*refusedFil
 	existing, _ := os.Stat(path) // OpenFile reports all errors that matter
 	imported, _ := os.Stat(sourcePath)
 	if os.SameFile(existing, imported) {
-		return nil, subcommand.UsageErrorf("--refused would overwrite the file that is imported; name another file")
+		return nil, cmdline.UsageErrorf("--refused would overwrite the file that is imported; name another file")
 	}
 
 	const ownerOnly = 0o600 // The rows may have personal data.

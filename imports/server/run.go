@@ -12,12 +12,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/imports/internal/load"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
@@ -40,7 +40,7 @@ type options struct {
 }
 
 // Run imports the file, and writes the report to out. It returns whether all rows have taken effect.
-func (c *Checked) Run(ctx context.Context, system System, display *progress.Display, out io.Writer) (bool, error) {
+func (c *Checked) Run(ctx context.Context, system System, display *cmdline.Display, out io.Writer) (bool, error) {
 	report, err := c.run(ctx, system, display, options{})
 	if ctx.Err() == nil {
 		fmt.Fprint(out, "import: ")
@@ -51,7 +51,7 @@ func (c *Checked) Run(ctx context.Context, system System, display *progress.Disp
 }
 
 func (c *Checked) run(
-	ctx context.Context, system System, display *progress.Display, opts options,
+	ctx context.Context, system System, display *cmdline.Display, opts options,
 ) (load.Report, error) {
 	c.preview().writeOutward(display)
 
@@ -117,8 +117,8 @@ const lineInterval = 10 * time.Second
 
 // observer implements load.Observer.
 type observer struct {
-	display     *progress.Display
-	bar         *progress.Bar
+	display     *cmdline.Display
+	bar         *cmdline.Bar
 	refused     *refusedFile
 	done, total int64
 	printed     time.Time
@@ -133,7 +133,7 @@ func (o *observer) Decided(entry *plan.Entry, reason string) error {
 
 	if !o.display.ShowsBars() && time.Since(o.printed) >= lineInterval {
 		o.printed = time.Now()
-		fmt.Fprintf(o.display, "%s of %s rows\n", progress.Count(o.done), progress.Count(o.total))
+		fmt.Fprintf(o.display, "%s of %s rows\n", cmdline.Count(o.done), cmdline.Count(o.total))
 	}
 
 	if reason == "" || o.refused == nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ports"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"

@@ -28,10 +28,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/console"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -140,7 +140,7 @@ func TestOnlyKafkaIsLost(t *testing.T) {
 
 func (l *longLogSystem) restored(t *testing.T, out string) {
 	t.Helper()
-	if !strings.Contains(out, "Restored and compared "+progress.Count(int64(l.events))+" events") {
+	if !strings.Contains(out, "Restored and compared "+cmdline.Count(int64(l.events))+" events") {
 		t.Errorf("not all events: %s", out)
 	}
 }

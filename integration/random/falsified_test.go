@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 

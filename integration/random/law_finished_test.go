@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // checkFinished reads the finished jobs before the successes, because a call succeeds before its job is finished.

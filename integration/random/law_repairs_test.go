@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // attempt is a call of a subscriber, or a command of a reactor or an inbound topic.

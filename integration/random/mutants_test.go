@@ -74,7 +74,7 @@ var mutants = []mutant{
 		name: "the application's signature is not checked",
 		laws: []law{lawEffects, lawOutcomes},
 		edits: []edit{{
-			file: "internal/wire/signature/sign.go",
+			file: "internal/access/signature/sign.go",
 			old:  "case !hmac.Equal(h.mac, mac(key, m, &h)):",
 			new:  "case !MUTANT && !hmac.Equal(h.mac, mac(key, m, &h)):",
 		}},
@@ -84,7 +84,7 @@ var mutants = []mutant{
 		name: "a service's signature is not checked",
 		laws: []law{lawEffects, lawOutcomes},
 		edits: []edit{{
-			file: "internal/wire/signature/services.go",
+			file: "internal/access/signature/services.go",
 			old:  "case !hmac.Equal([]byte(c.Auth), []byte(expected)):",
 			new:  "case !MUTANT && !hmac.Equal([]byte(c.Auth), []byte(expected)):",
 		}},

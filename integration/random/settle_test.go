@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // overdraft is a negative credit that an account has rejected.

@@ -81,7 +81,7 @@ func TestBreaksOfTheGoAPIAreFound(t *testing.T) {
 	}
 
 	before := module("func Old() {}; type Spec struct{ Name string }; type App struct{}; func (*App) Run(int) {}",
-		"query", "internal/reads", "query/server")
+		"query", "internal/readmodel/reads", "query/server")
 	after := module("func New() {}; type Spec struct{ Title string }; type App struct{}; func (*App) Run(string) {}")
 
 	want := []string{"cqrsflow.App.Run", "cqrsflow.Old", "cqrsflow.Spec.Name", modulePath + "/query"}

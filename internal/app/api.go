@@ -6,12 +6,13 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -21,7 +22,7 @@ const minBatchBodyLimit = 16 << 20
 // startAPI starts the "api" role, and returns its HTTP API for commands and queries. The role also runs the deadlines
 // and the application's workers.
 func (a *App) startAPI(
-	ctx context.Context, services *program.Services, extensions apiserver.Extensions,
+	ctx context.Context, services *program.Services, extensions api.Extensions,
 ) (*apiserver.API, error) {
 	cfg, err := a.apiConfig(ctx, services)
 	if err != nil {

@@ -7,12 +7,12 @@ import (
 	"sync"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )

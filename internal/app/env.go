@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // newHost returns the process before anything has started. If it embeds a server, it has locked the data directory.

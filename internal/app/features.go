@@ -8,14 +8,14 @@ import (
 	"net/http"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
@@ -148,7 +148,7 @@ func (f *features) searcher(store *consumerserver.Store) reads.Searcher {
 
 // served is the sum of the features' program.Served.
 type served struct {
-	api       apiserver.Extensions
+	api       api.Extensions
 	backends  []program.Backend
 	finishers []func(context.Context) ([]string, error)
 }

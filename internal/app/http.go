@@ -7,19 +7,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // newPublicPort creates what the handlers on the public port share.
@@ -112,14 +111,14 @@ func handlersOf(backends []program.Backend) map[string]http.Handler {
 
 // withoutGateway returns the handler of the public port for a process without the role "gateway".
 func withoutGateway(env *process.Env, backends []program.Backend) (http.Handler, error) {
-	origins, err := authn.NewOrigins(env.Settings.Roles.Origins)
+	origins, err := httpserver.NewOrigins(env.Settings.Roles.Origins)
 	if err != nil {
 		return nil, env.Settings.InvalidValue("http.origins", err)
 	}
 
 	direct := router{backends: backends}
 	direct.api, _ = handlersOf(backends)[config.RoleAPI].(*apiserver.API)
-	return origins.Protect(authn.Trust(env.Keys, env.Log, direct), direct.isPublicRoute), nil
+	return origins.Protect(httpserver.Trust(env.Keys, env.Log, direct), direct.isPublicRoute), nil
 }
 
 // router passes requests directly to the backends of the process.

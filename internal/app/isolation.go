@@ -4,14 +4,13 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/isolation"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // watchesServers reports whether the process needs both servers, and neither is embedded.
 func watchesServers(host *process.Host) bool {
-	return !host.Local && deployment.NeedsSetting(host.Settings, "kafka.brokers") &&
-		deployment.NeedsSetting(host.Settings, "postgres.url")
+	return !host.Local && process.NeedsSetting(host.Settings, "kafka.brokers") &&
+		process.NeedsSetting(host.Settings, "postgres.url")
 }
 
 // watchServers starts the probes that detect a failover of PostgreSQL, and an isolation of this process.

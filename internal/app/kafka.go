@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -21,7 +20,7 @@ func kafkaOptions(host *process.Host, self deadmembers.Process, members *deadmem
 		return nil, err
 	}
 
-	if deployment.NeedsSetting(settings, "kafka.brokers") && !host.Local {
+	if process.NeedsSetting(settings, "kafka.brokers") && !host.Local {
 		brokers, err := kafkaclient.NewWatcher(options, host.Log)
 		if err != nil {
 			return nil, settings.InvalidValue("kafka.brokers", err)
@@ -42,7 +41,7 @@ func kafkaOptions(host *process.Host, self deadmembers.Process, members *deadmem
 // connectKafka creates the Kafka client that the roles share for administrative requests. It returns nil if no role
 // uses Kafka.
 func connectKafka(host *process.Host, options []kgo.Opt, members *deadmembers.Watcher) (*kgo.Client, error) {
-	if !deployment.NeedsSetting(host.Settings, "kafka.brokers") {
+	if !process.NeedsSetting(host.Settings, "kafka.brokers") {
 		return nil, nil
 	}
 

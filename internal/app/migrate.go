@@ -7,9 +7,8 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/evolution"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
 )
 
 // Migrate prepares the servers for a deployment of the program, while another release may still be running. It applies
@@ -60,7 +59,7 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 	}
 
 	const decides = false
-	history := deployment.SchemaHistory(env.Client, env.Settings)
+	history := process.SchemaHistory(env.Client, env.Settings)
 	if !skipsTopics {
 		// The topics' settings depend on the schemas. A release without the marks of personal data would extend the
 		// retention of clear text, even though it is refused.
@@ -117,7 +116,7 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 // applyTopology does what `cqrsflow topology apply` does. verifyLog then reports the problems that remain.
 func (a *App) applyTopology(ctx context.Context, env *process.Env) error {
 	topics := a.program.Topology(env.Client, env.Settings)
-	plan, err := deployment.ApplyTopology(ctx, env.Settings, topics, a.program.Logs)
+	plan, err := process.ApplyTopology(ctx, env.Settings, topics, a.program.Logs)
 	if err != nil {
 		return err
 	}

@@ -5,12 +5,12 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // readPolicies reads the keys that sign principals, and the policies. It runs early, because no role may start if a

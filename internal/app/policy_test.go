@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -78,7 +77,7 @@ func TestRouteWithoutPermissionsIsReported(t *testing.T) {
 
 func orders(t *testing.T) *program.Program {
 	t.Helper()
-	p, err := program.New(program.PartOf(catalog.Entry{Type: shoptest.Order}))
+	p, err := program.New(program.PartOf(program.Entry{Type: shoptest.Order}))
 	if err != nil {
 		t.Fatal(err)
 	}

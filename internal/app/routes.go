@@ -8,11 +8,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // routeTraceKey is the key under which the context of a custom route contains the httpserver.Trace of its request.

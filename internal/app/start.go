@@ -11,7 +11,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
@@ -111,7 +110,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 
 	// 6. The publisher, which sends commands, and the read side, which runs queries.
 	// If no role publishes for its callers, the application's first command starts the publisher.
-	if deployment.PublishesCommands(env.Settings) {
+	if process.PublishesCommands(env.Settings) {
 		if _, err := retry(ctx, env, func() (*producerserver.Publisher, error) { return publisher(ctx) }); err != nil {
 			return nil, err
 		}

@@ -11,11 +11,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/evolution"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -38,7 +37,7 @@ func (a *App) verifyLog(ctx context.Context, env *process.Env, measured *process
 	}
 
 	topics := a.program.Topology(env.Client, env.Settings)
-	check := deployment.TopicCheck{
+	check := process.TopicCheck{
 		Settings: env.Settings,
 		Logs:     a.program.Logs,
 		Config:   a.program.TopologyConfig(env.Settings),
@@ -69,7 +68,7 @@ func (a *App) verifyLog(ctx context.Context, env *process.Env, measured *process
 
 // checkTopics restores a backup if there is one, verifies the topics, and returns their recorded IDs.
 func (a *App) checkTopics(
-	ctx context.Context, env *process.Env, check deployment.TopicCheck,
+	ctx context.Context, env *process.Env, check process.TopicCheck,
 ) (map[string][16]byte, error) {
 	if a.options.Restore != nil {
 		if err := a.options.Restore(ctx); err != nil {
@@ -88,7 +87,7 @@ func (a *App) checkTopics(
 			return nil, err
 		}
 
-		if err := deployment.ClaimPrefix(ctx, env.Settings, states); err != nil {
+		if err := process.ClaimPrefix(ctx, env.Settings, states); err != nil {
 			return nil, err
 		}
 	}
@@ -118,7 +117,7 @@ func warnOfMissingRequests(ctx context.Context, env *process.Env) error {
 // part. A process with the "command" role also records the program's schemas, because it is about to append events with
 // these schemas.
 func (a *App) checkSchemas(ctx context.Context, env *process.Env, topics *topology.Topology) (evolution.Result, error) {
-	schemaHistory := deployment.SchemaHistory(env.Client, env.Settings)
+	schemaHistory := process.SchemaHistory(env.Client, env.Settings)
 	if env.Local { // No other process can be writing to an embedded Kafka, so skip that check.
 		schemaHistory.Writing = nil
 	}

@@ -9,10 +9,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
 // The pause before a worker is restarted doubles from the minimum to the maximum. It begins again at the minimum after
@@ -54,7 +53,7 @@ func startWorkers(services *program.Services) error {
 
 // workerLoop runs a worker, and restarts it after failures.
 type workerLoop struct {
-	worker   catalog.Worker
+	worker   program.Worker
 	log      *slog.Logger
 	failures prometheus.Counter
 	// status describes the worker for /readyz.

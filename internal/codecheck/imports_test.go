@@ -50,7 +50,7 @@ func TestWhatAnImportLinks(t *testing.T) {
 	optional := folders(t, "auth", "cli", "consumers/connectors", "consumers/elasticsearch", "consumers/replies",
 		"examples", "extras", "gateway", "internal/devserver", "variants")
 	features := optional + `|kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
-	engines := folders(t, "consumers/internal", "internal/pg", "producer/internal/processor", "query/internal")
+	engines := folders(t, "consumers/internal", "internal/readmodel", "producer/internal/processor", "query/internal")
 	for pkg, limit := range map[string]struct {
 		modules   int
 		forbidden string

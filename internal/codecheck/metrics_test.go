@@ -21,7 +21,7 @@ type metric struct {
 const metricPrefix = "cqrsflow_"
 
 // helpersFile defines the metricHelpers.
-const helpersFile = "internal/telemetry/metrics/metrics.go"
+const helpersFile = "internal/base/metrics/metrics.go"
 
 // metricHelpers contains the kind of metric that each function with the parameters (name, help, …, labels...) creates.
 var metricHelpers = map[string]string{"metrics.NewCounter": "counter", "metrics.NewHistogram": "histogram"}

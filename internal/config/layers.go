@@ -11,7 +11,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
-	"github.com/cqrsflow/cqrsflow/internal/base/strictyaml"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 )
 
@@ -213,7 +212,7 @@ func readYAML(path string) (map[string]any, error) {
 		return nil, err
 	}
 
-	root, err := strictyaml.Root(text)
+	root, err := textfile.YAML(text)
 	if err != nil || root == nil {
 		return nil, err
 	}

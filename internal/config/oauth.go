@@ -17,8 +17,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // tokenTimeout is how long the token endpoint may take. The oauth2 package makes up to two requests, and both must fit

@@ -1,7 +1,7 @@
 package config
 
 import (
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Database returns the connection parameters for PostgreSQL.

@@ -3,7 +3,7 @@ package config
 import (
 	"fmt"
 
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 )
 
 // DevTrustedTopics is the default of Principals.TrustedTopics in `cqrsflow dev`, if its Kafka listens on a loopback

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // Admin carries out the requests of operators. It is safe for concurrent use. Each change needs jobs.WithAuthor. The

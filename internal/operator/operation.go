@@ -3,7 +3,7 @@ package operator
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 )
 
 // Operation is an operation for operators that a feature adds. A GET needs the permission "pipeline.read", and any

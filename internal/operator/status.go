@@ -3,7 +3,7 @@ package operator
 import (
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // PipelineStatus is the state of the pipeline. Rates cover the last ten seconds, and percentiles cover the last minute.

@@ -1,8 +1,3 @@
-// Package process contains what all roles and features of one running process share. A [Host] exists before any server
-// has been started, and an [Env] once the addresses of the servers are known.
-//
-// The package knows neither the stages nor the features. Package app creates both values, and passes them to the
-// constructors.
 package process
 
 import (
@@ -14,7 +9,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
@@ -65,10 +59,10 @@ type Embedding struct {
 func (h *Host) ExplainsFailures() bool { return h.Embedding != nil && h.Embedding.ExplainsFailures }
 
 // Has reports whether the process has at least one of the roles.
-func (h *Host) Has(roles ...string) bool { return deployment.HasRole(h.Settings, roles...) }
+func (h *Host) Has(roles ...string) bool { return HasRole(h.Settings, roles...) }
 
 // Public reports whether a role of the process is served on the public port.
-func (h *Host) Public() bool { return deployment.IsPublic(h.Settings) }
+func (h *Host) Public() bool { return IsPublic(h.Settings) }
 
 // Now returns the application's time according to this machine.
 func (h *Host) Now() time.Time { return h.Clock.Now() }

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Authorization contains what proves who has sent a command, and what decides whether they may.

@@ -2,7 +2,7 @@ package readmodel
 
 import (
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // Projection is a read model, and the events that it reads.

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor"
 )
 

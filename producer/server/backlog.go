@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/base/metrics"
 )
 
 var oldestCommandDesc = prometheus.NewDesc("cqrsflow_command_backlog_age_seconds",

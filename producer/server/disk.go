@@ -3,7 +3,7 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/base/metrics"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/base/metrics"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/base/metrics"
 )
 
 // The alert about slow restores uses increases. The first restore is an increase only if a 0 was scraped before it.

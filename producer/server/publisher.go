@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer/internal/publisher"
 )
 

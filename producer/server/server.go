@@ -10,13 +10,12 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -73,7 +72,7 @@ func Start(ctx context.Context, env *process.Env, role Config) error {
 // processorConfig returns the configuration of the processor, without its hooks.
 func processorConfig(ctx context.Context, env *process.Env, role Config) (processor.Config, error) {
 	settings := &env.Settings.Processor
-	format, err := deployment.RecordFormat(ctx, env.Settings, role.Logs)
+	format, err := process.RecordFormat(ctx, env.Settings, role.Logs)
 	if err != nil {
 		return processor.Config{}, err
 	}

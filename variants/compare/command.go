@@ -11,37 +11,36 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
 )
 
 type compareCmd struct {
-	subcommand.OutputFlags
-	Aggregate     string              `arg:"" help:"The aggregate type, such as order."`
-	Control       string              `help:"Baseline variant. The default is the variant that is live, according to the latest decision in the log."`
-	Candidate     string              `help:"Variant to evaluate. The default is the first variant other than the baseline."`
-	Served        string              `help:"Variant that was the default for those commands whose outcomes do not record it. It also becomes the default of --control."`
-	From          time.Time           `help:"Compare only commands that were decided from this time (RFC 3339) or day on."`
-	To            time.Time           `help:"Compare only commands that were decided before this time (RFC 3339) or day."`
-	EffectiveFrom time.Time           `help:"Compare only commands with an effective time from this time (RFC 3339) or day on. Use it for imported history."`
-	EffectiveTo   time.Time           `help:"Compare only commands with an effective time before this time (RFC 3339) or day."`
-	Streams       int                 `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
-	Diverge       bool                `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
-	Ignore        []string            `placeholder:"FIELD" help:"Fields of events whose differences do not count, such as OrderPaid.shipping, or lines.name for all event types that have it."`
-	Metric        []string            `help:"Metrics to compare. The default is all metrics of the aggregate type."`
-	HTML          string              `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
-	MaxDiff       string              `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
-	MaxSlowdown   string              `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
-	Budget        time.Duration       `default:"1s" help:"Time limit of one decision. A variant that exceeds it is left out."`
-	Examples      int                 `default:"3" help:"Number of examples to show for each difference."`
-	Settings      subcommand.Settings `embed:""`
+	cmdline.OutputFlags
+	Aggregate     string           `arg:"" help:"The aggregate type, such as order."`
+	Control       string           `help:"Baseline variant. The default is the variant that is live, according to the latest decision in the log."`
+	Candidate     string           `help:"Variant to evaluate. The default is the first variant other than the baseline."`
+	Served        string           `help:"Variant that was the default for those commands whose outcomes do not record it. It also becomes the default of --control."`
+	From          time.Time        `help:"Compare only commands that were decided from this time (RFC 3339) or day on."`
+	To            time.Time        `help:"Compare only commands that were decided before this time (RFC 3339) or day."`
+	EffectiveFrom time.Time        `help:"Compare only commands with an effective time from this time (RFC 3339) or day on. Use it for imported history."`
+	EffectiveTo   time.Time        `help:"Compare only commands with an effective time before this time (RFC 3339) or day."`
+	Streams       int              `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
+	Diverge       bool             `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
+	Ignore        []string         `placeholder:"FIELD" help:"Fields of events whose differences do not count, such as OrderPaid.shipping, or lines.name for all event types that have it."`
+	Metric        []string         `help:"Metrics to compare. The default is all metrics of the aggregate type."`
+	HTML          string           `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
+	MaxDiff       string           `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
+	MaxSlowdown   string           `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
+	Budget        time.Duration    `default:"1s" help:"Time limit of one decision. A variant that exceeds it is left out."`
+	Examples      int              `default:"3" help:"Number of examples to show for each difference."`
+	Settings      cmdline.Settings `embed:""`
 
 	metrics []Metric
 }
 
-func (c *compareCmd) Run(e *subcommand.Env) error {
+func (c *compareCmd) Run(e *cmdline.Env) error {
 	cfg, thresholds, err := c.config(e)
 	if err != nil {
 		return err
@@ -66,15 +65,15 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 			"because they can contain personal data that has been erased.")
 	}
 
-	bar := progress.New(e.Stderr).Bar("replaying", 0)
+	bar := cmdline.NewDisplay(e.Stderr).Bar("replaying", 0)
 	defer bar.Abandon()
 	cfg.Progress = bar.Set
 	report, err := replay.Run(e.Ctx, cfg)
 	if errors.Is(err, event.ErrConfig) {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 	if err != nil {
-		return subcommand.WithKafkaHint(err)
+		return cmdline.WithKafkaHint(err)
 	}
 
 	bar.Done()
@@ -93,14 +92,14 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 	}
 
 	if report.Verdict != nil && !report.Verdict.Passed {
-		return subcommand.Failed{}
+		return cmdline.Failed{}
 	}
 
 	return nil
 }
 
 // config returns the configuration from all flags except the settings.
-func (c *compareCmd) config(e *subcommand.Env) (cfg replay.Config, thresholds replay.Thresholds, err error) {
+func (c *compareCmd) config(e *cmdline.Env) (cfg replay.Config, thresholds replay.Thresholds, err error) {
 	t, err := e.Aggregate(c.Aggregate)
 	if err != nil {
 		return cfg, thresholds, err
@@ -165,9 +164,9 @@ func parseThreshold(flag, text string, low, high float64, want string) (*float64
 		return nil, nil
 	}
 
-	var v subcommand.Fraction
+	var v cmdline.Fraction
 	if err := v.UnmarshalText([]byte(text)); err != nil || !(float64(v) >= low && float64(v) <= high) {
-		return nil, subcommand.UsageErrorf("%s is %q; it must be %s", flag, text, want)
+		return nil, cmdline.UsageErrorf("%s is %q; it must be %s", flag, text, want)
 	}
 
 	return (*float64)(&v), nil
@@ -190,7 +189,7 @@ func selectMetrics(t *aggregates.Type, custom []replay.Metric, names []string) (
 	for _, n := range names {
 		i := slices.Index(known, n)
 		if i < 0 {
-			return nil, subcommand.UsageErrorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", "))
+			return nil, cmdline.UsageErrorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", "))
 		}
 
 		out = append(out, all[i])

@@ -12,9 +12,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
 )
 
@@ -34,7 +34,7 @@ type Metric struct {
 // Part adds the subcommand, for applications that use package cli.
 func Part(metrics ...Metric) cqrsflow.Part {
 	commands := func(prog *program.Program) []program.Command {
-		settings := subcommand.DecryptingSettings(prog, "General", "Kafka")
+		settings := cmdline.DecryptingSettings(prog, "General", "Kafka")
 		return []program.Command{
 			{
 				Name:    "compare",
@@ -48,7 +48,7 @@ func Part(metrics ...Metric) cqrsflow.Part {
 }
 
 // metricsOf returns the application's metrics of an aggregate type.
-func (c *compareCmd) metricsOf(e *subcommand.Env, t *aggregates.Type) (out []replay.Metric, err error) {
+func (c *compareCmd) metricsOf(e *cmdline.Env, t *aggregates.Type) (out []replay.Metric, err error) {
 	for _, m := range c.metrics {
 		if _, known := e.Program.Lookup(m.Aggregate); !known || m.Of == nil {
 			return nil, fmt.Errorf(

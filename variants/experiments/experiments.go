@@ -13,15 +13,14 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"
@@ -117,7 +116,7 @@ func readModel(prog *program.Program) readstore.Model {
 func serve(services *program.Services, follower *assignments.Follower) program.Served {
 	exposedTypes := services.Program.Open()
 	reader := results.NewReader(services.Consumers.Store.Pool())
-	var added apiserver.Extensions
+	var added api.Extensions
 	added.Endpoints = endpoints(readModel(services.Program), reader, follower)
 	added.Assigner = assigner{follower}
 	added.Check = func(t *aggregates.Type, command any) *event.FieldError {

@@ -12,7 +12,7 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/backup"
+	"github.com/cqrsflow/cqrsflow/internal/backup"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/logtail"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // outcomeCheck compares the outcomes of a partition with its events. It sees only the records of the log's current

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/logtail"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // settleTimeout is how long an audit waits for an open transaction.

@@ -20,11 +20,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -135,7 +135,7 @@ func (c *checker) featureChecks() []check {
 // usesServer reports whether a selected role needs a server and that server is configured. key is the setting with the
 // server's address, such as "kafka.brokers".
 func (c *checker) usesServer(key string) bool {
-	return deployment.NeedsSetting(c.settings, key) && c.settings.Has(key)
+	return process.NeedsSetting(c.settings, key) && c.settings.Has(key)
 }
 
 func (c *checker) checkSettings(_ context.Context, d *Diagnosis) error {
@@ -162,11 +162,11 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 	topics := c.program.Topology(c.client, c.settings)
 	user := kafkaPrincipal(&c.settings.Kafka)
 	missing, err := topics.MissingACLs(ctx, user, topology.Usage{
-		Decides:   deployment.HasRole(c.settings, config.RoleCommand),
-		Reacts:    deployment.HasRole(c.settings, config.RoleReact),
-		Projects:  deployment.HasRole(c.settings, config.RoleProject),
-		Publishes: deployment.PublishesCommands(c.settings),
-		Operates:  deployment.HasRole(c.settings, config.RoleAPI),
+		Decides:   process.HasRole(c.settings, config.RoleCommand),
+		Reacts:    process.HasRole(c.settings, config.RoleReact),
+		Projects:  process.HasRole(c.settings, config.RoleProject),
+		Publishes: process.PublishesCommands(c.settings),
+		Operates:  process.HasRole(c.settings, config.RoleAPI),
 	})
 	diagnosis.Findings = append(diagnosis.Findings, missing...)
 	if err != nil {
@@ -187,7 +187,7 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 		return nil // The remaining checks would fail for the same reason.
 	}
 
-	if deployment.HasRole(c.settings, config.RoleCommand, config.RoleReact) {
+	if process.HasRole(c.settings, config.RoleCommand, config.RoleReact) {
 		// A trial that is never finished uses up the timeout, so the remaining checks must not wait for it.
 		trial := make(chan error)
 		go func() { trial <- txn.Try(ctx, c.client, c.settings.General.Prefix+".doctor") }()
@@ -209,12 +209,12 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 	}
 
 	checkTransactions(ctx, c.client, c.settings.General.Prefix, c.program.Names(), time.Now(), diagnosis)
-	if err := deployment.CheckPrefix(ctx, c.settings, admin, c.log); err != nil {
+	if err := process.CheckPrefix(ctx, c.settings, admin, c.log); err != nil {
 		return err
 	}
 
 	states := consumerstate.New(c.client, nil, c.settings.General.Prefix)
-	if err := deployment.CheckOwner(ctx, c.settings, states); err != nil {
+	if err := process.CheckOwner(ctx, c.settings, states); err != nil {
 		return err
 	}
 
@@ -296,8 +296,8 @@ func checkSharedTopics(ctx context.Context, topics *topology.Topology, d *Diagno
 
 // checkSchemas runs the schema check that a process runs at its start.
 func (c *checker) checkSchemas(ctx context.Context, d *Diagnosis) {
-	prog := c.program.Described(deployment.HasRole(c.settings, config.RoleCommand))
-	result, err := deployment.SchemaHistory(c.client, c.settings).Check(ctx, prog)
+	prog := c.program.Described(process.HasRole(c.settings, config.RoleCommand))
+	result, err := process.SchemaHistory(c.client, c.settings).Check(ctx, prog)
 	d.addProblem(err)
 	for _, warning := range result.Warnings {
 		d.addNote(warning.Summary + ": " + warning.Detail)
@@ -335,7 +335,7 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 	}
 
 	if c.store != nil {
-		problem, err := deployment.CompareClocks(ctx, clock.Clock{}, c.store.Pool())
+		problem, err := process.CompareClocks(ctx, clock.Clock{}, c.store.Pool())
 		diagnosis.addProblem(err)
 		if problem != "" {
 			diagnosis.addProblem(errors.New(problem))
@@ -352,7 +352,7 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 		}
 
 		_ = direct.Close(ctx)
-	case pg.Pooled(conn) && deployment.HasRole(c.settings, config.RoleAPI):
+	case pg.Pooled(conn) && process.HasRole(c.settings, config.RoleAPI):
 		diagnosis.addNote(fmt.Sprintf("the URL leads to a pooler, which works; with %s, callers that wait for a "+
 			"read model "+
 			"get their response sooner", c.settings.Name("postgres.direct_url")))
@@ -363,7 +363,7 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 
 // checkReadModels compares the read models with their versions in the database, as a process does at its start.
 func (c *checker) checkReadModels(ctx context.Context, d *Diagnosis) {
-	if !deployment.HasRole(c.settings, config.RoleProject, config.RoleAPI) {
+	if !process.HasRole(c.settings, config.RoleProject, config.RoleAPI) {
 		return
 	}
 
@@ -387,7 +387,7 @@ func (c *checker) checkDatabaseOwner(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalCheckTimeout)
 	defer cancel()
 
-	owner := deployment.DatabaseCheck{
+	owner := process.DatabaseCheck{
 		Settings: c.settings,
 		Client:   c.client,
 		TopicIDs: c.topicIDs,
@@ -401,11 +401,11 @@ func (c *checker) checkDatabaseOwner(ctx context.Context) error {
 }
 
 func (c *checker) checkSchemaRegistry(ctx context.Context, d *Diagnosis) error {
-	if !deployment.HasRole(c.settings, config.RoleCommand) || c.settings.Schemas.URL == "" {
+	if !process.HasRole(c.settings, config.RoleCommand) || c.settings.Schemas.URL == "" {
 		return nil
 	}
 
 	d.Subject = "schema registry"
-	_, err := deployment.RecordFormat(ctx, c.settings, c.program.Logs)
+	_, err := process.RecordFormat(ctx, c.settings, c.program.Logs)
 	return err
 }

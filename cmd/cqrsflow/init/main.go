@@ -15,8 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/app/tool"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 func main() {
@@ -25,14 +24,14 @@ func main() {
 		args[1] = "--help"
 	}
 
-	onlyInit := tool.Tool{Name: "cqrsflow", Grammar: func(*program.Program) (any, []kong.Option) {
+	onlyInit := cmdline.Tool{Name: "cqrsflow", Grammar: func(*program.Program) (any, []kong.Option) {
 		command := scaffold.Command()
 		option := kong.DynamicCommand(command.Name, command.Help, command.Group, command.Grammar)
 		return &struct{}{}, []kong.Option{option}
 	}}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := onlyInit.Run(ctx, &subcommand.Env{Args: args, Stdout: os.Stdout, Stderr: os.Stderr})
+	code := onlyInit.Run(ctx, &cmdline.Env{Args: args, Stdout: os.Stdout, Stderr: os.Stderr})
 	stop()
 	os.Exit(code)
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
@@ -28,12 +28,12 @@ func subcommands(*program.Program) []program.Command {
 		Name:    "inbound",
 		Group:   "Consumers",
 		Help:    "Write test records to the foreign topics whose records become commands.",
-		Grammar: &inboundCmd{Produce: produceCmd{Settings: subcommand.NewSettings("General")}},
+		Grammar: &inboundCmd{Produce: produceCmd{Settings: cmdline.NewSettings("General")}},
 	}}
 }
 
 // findSpec returns the inbound with the given name.
-func findSpec(env *subcommand.Env, name string) (Spec, error) {
+func findSpec(env *cmdline.Env, name string) (Spec, error) {
 	for _, spec := range program.Items[Spec](env.Program) {
 		if spec.Name == name {
 			return spec, nil
@@ -43,13 +43,13 @@ func findSpec(env *subcommand.Env, name string) (Spec, error) {
 	return Spec{}, unknownInbound(env, name)
 }
 
-func unknownInbound(env *subcommand.Env, name string) error {
+func unknownInbound(env *cmdline.Env, name string) error {
 	names := strings.Join(declaredNames(env.Program), ", ")
-	return subcommand.UsageError{Err: fmt.Errorf("unknown inbound %q; there are %s", name, names)}
+	return cmdline.UsageError{Err: fmt.Errorf("unknown inbound %q; there are %s", name, names)}
 }
 
 // findTopic returns the topic of the inbound with the given name, or the name itself if an inbound reads such a topic.
-func findTopic(env *subcommand.Env, name string) (string, error) {
+func findTopic(env *cmdline.Env, name string) (string, error) {
 	spec, err := findSpec(env, name)
 	isTopic := slices.ContainsFunc(program.Items[Spec](env.Program), func(s Spec) bool { return s.Topic == name })
 	if err != nil && isTopic {
@@ -63,15 +63,15 @@ func findTopic(env *subcommand.Env, name string) (string, error) {
 const produceTimeout = 10 * time.Second
 
 type produceCmd struct {
-	Name     string              `arg:"" help:"Name of the inbound topic, or of its topic in Kafka."`
-	Value    string              `arg:"" help:"The record's value, or - to read it from the standard input, which may be empty."`
-	Key      string              `help:"The record's key."`
-	Header   map[string]string   `placeholder:"KEY=VALUE" mapsep:"none" help:"A header of the record. Can be repeated."`
-	Settings subcommand.Settings `embed:""`
+	Name     string            `arg:"" help:"Name of the inbound topic, or of its topic in Kafka."`
+	Value    string            `arg:"" help:"The record's value, or - to read it from the standard input, which may be empty."`
+	Key      string            `help:"The record's key."`
+	Header   map[string]string `placeholder:"KEY=VALUE" mapsep:"none" help:"A header of the record. Can be repeated."`
+	Settings cmdline.Settings  `embed:""`
 }
 
 // Run writes only to the embedded Kafka, because the topic on real servers belongs to another team.
-func (c *produceCmd) Run(env *subcommand.Env) error {
+func (c *produceCmd) Run(env *cmdline.Env) error {
 	topic, err := findTopic(env, c.Name)
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (c *produceCmd) Run(env *subcommand.Env) error {
 		return fmt.Errorf("look for a running dev: %w", err)
 	}
 	if dev == nil {
-		return subcommand.UsageError{Err: fmt.Errorf("no dev is running on %s (--data); this subcommand never writes "+
+		return cmdline.UsageError{Err: fmt.Errorf("no dev is running on %s (--data); this subcommand never writes "+
 			"to a topic on real servers", settings.General.Data)}
 	}
 
@@ -112,7 +112,7 @@ func (c *produceCmd) Run(env *subcommand.Env) error {
 	return nil
 }
 
-func (c *produceCmd) record(env *subcommand.Env, topic string) (_ *kgo.Record, err error) {
+func (c *produceCmd) record(env *cmdline.Env, topic string) (_ *kgo.Record, err error) {
 	record := &kgo.Record{Topic: topic, Value: []byte(c.Value)}
 	if c.Value == "-" {
 		if record.Value, err = bounded.ReadAll(env.Stdin, bounded.MiB); err != nil {

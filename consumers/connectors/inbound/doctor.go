@@ -11,12 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -24,11 +24,11 @@ import (
 // waits for an operator.
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	diagnosis := program.Diagnosis{Subject: "inbound topics"}
-	if !deployment.HasRole(settings, role) || !settings.Has("kafka.brokers") {
+	if !process.HasRole(settings, role) || !settings.Has("kafka.brokers") {
 		return program.Diagnosis{}, nil
 	}
 
-	client, err := subcommand.Kafka(settings)
+	client, err := cmdline.Kafka(settings)
 	if err != nil {
 		return diagnosis, err
 	}

@@ -11,12 +11,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // validCode matches the code of an event.Rejection, which is in snake_case.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 // The processor refuses unknown fields, which a handler can copy with a message of the foreign record.

@@ -15,9 +15,9 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

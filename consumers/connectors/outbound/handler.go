@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 // Handler turns events of one type into records. Create it with [On], [Registered], [Tombstone] or [Raw].

@@ -10,15 +10,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Part adds an outbound topic to an application, and the subcommand `outbound read`. Add one part for each outbound
@@ -50,7 +48,7 @@ func Part(spec Spec) cqrsflow.Part {
 		Commands:  commands,
 	}
 	part := program.ItemPart(feature, spec)
-	return program.WithEntry(part, catalog.Entry{Outbound: definition, Err: spec.validate()})
+	return program.WithEntry(part, program.Entry{Outbound: definition, Err: spec.validate()})
 }
 
 // preflight implements program.Feature.Preflight.
@@ -147,12 +145,12 @@ func (s Spec) describe() apidoc.OutboundTopic {
 
 // doctor checks that each topic exists and may be written.
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
-	if !deployment.HasRole(settings, config.RoleReact) || !settings.Has("kafka.brokers") {
+	if !process.HasRole(settings, config.RoleReact) || !settings.Has("kafka.brokers") {
 		return program.Diagnosis{}, nil
 	}
 
 	diagnosis := program.Diagnosis{Subject: "outbound topics"}
-	client, err := subcommand.Kafka(settings)
+	client, err := cmdline.Kafka(settings)
 	if err != nil {
 		return diagnosis, err
 	}

@@ -30,7 +30,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -204,7 +204,7 @@ func TestRead(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		return parsed.Run(&subcommand.Env{Ctx: t.Context(), Program: prog, Stdout: &stdout})
+		return parsed.Run(&cmdline.Env{Ctx: t.Context(), Program: prog, Stdout: &stdout})
 	}
 	if err := read("notes"); err != nil {
 		t.Fatal(err)

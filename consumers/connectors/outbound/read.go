@@ -16,12 +16,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 // followInterval is how often `outbound read --follow` looks for new records.
@@ -32,9 +32,9 @@ type outboundCmd struct {
 }
 
 type readCmd struct {
-	Name     string              `arg:"" help:"Name of the outbound topic, or of its topic in Kafka."`
-	Follow   bool                `short:"f" help:"Keep printing new records until interrupted."`
-	Settings subcommand.Settings `embed:""`
+	Name     string           `arg:"" help:"Name of the outbound topic, or of its topic in Kafka."`
+	Follow   bool             `short:"f" help:"Keep printing new records until interrupted."`
+	Settings cmdline.Settings `embed:""`
 }
 
 func commands(*program.Program) []program.Command {
@@ -42,14 +42,14 @@ func commands(*program.Program) []program.Command {
 		Name:    "outbound",
 		Group:   "Streams",
 		Help:    "Read the records of outbound topics.",
-		Grammar: &outboundCmd{Read: readCmd{Settings: subcommand.NewSettings("General", "Kafka")}},
+		Grammar: &outboundCmd{Read: readCmd{Settings: cmdline.NewSettings("General", "Kafka")}},
 	}}
 }
 
-func (c *readCmd) Run(env *subcommand.Env) error {
+func (c *readCmd) Run(env *cmdline.Env) error {
 	spec, err := findSpec(env.Program, c.Name)
 	if err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	settings, err := c.Settings.Find(env, "outbound read", "kafka.brokers")

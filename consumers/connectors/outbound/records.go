@@ -13,8 +13,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
 // The headers that are used in several places. https://github.com/cqrsflow/cqrsflow/blob/main/docs/format/outbound.md

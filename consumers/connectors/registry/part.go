@@ -17,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
@@ -61,7 +60,7 @@ func (c Config) Part() cqrsflow.Part {
 
 // check implements program.Feature.Check.
 func check(settings *config.Settings, local bool) error {
-	if local || !deployment.HasRole(settings, config.RoleAPI, config.RoleReact) {
+	if local || !process.HasRole(settings, config.RoleAPI, config.RoleReact) {
 		return nil
 	}
 

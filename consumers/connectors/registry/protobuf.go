@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/protofile"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/protofile"
 )
 
 // Protobuf returns the Format for the generated message V, as in Protobuf[depotv1.Arrival]().

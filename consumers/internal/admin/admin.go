@@ -23,9 +23,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Admin manages the consumers of a system. Do not change its fields after the first call of a method. The methods are

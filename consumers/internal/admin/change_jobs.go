@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // RetryJobs makes jobs due, in the name of the author of ctx. The result names each job that it has not changed. The

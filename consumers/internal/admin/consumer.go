@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // Consumer is a consumer of any kind, as operators see it. Its methods work on the state in Kafka and PostgreSQL, so

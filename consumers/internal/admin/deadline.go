@@ -7,9 +7,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // Deadline is the Consumer for a deadline. A deadline stores nothing: the rows of its list say which streams are due.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // JobSource has the jobs of one consumer. It is safe for concurrent use.

@@ -9,10 +9,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 var errNoKafka = fmt.Errorf("%w: this process does not use Kafka; use a process with the role api", event.ErrNotFound)
@@ -120,7 +119,7 @@ func (a *Admin) Pause(ctx context.Context, request operator.PauseRequest) (opera
 		return result, err
 	}
 
-	pause = consumerstate.Pause{
+	pause = operator.Pause{
 		Since:  time.Now().UTC().Truncate(time.Millisecond),
 		By:     jobs.AuthorOf(ctx).String(),
 		Reason: request.Reason,
@@ -199,14 +198,14 @@ func describeRepetitions(status operator.ConsumerStatus) string {
 		operator.FormatCount(status.Waiting), operator.FormatCount(status.DeadLettered), repetitions[kind])
 }
 
-func (a *Admin) pauseOf(ctx context.Context, name string) (_ consumerstate.Pause, isPaused bool, err error) {
+func (a *Admin) pauseOf(ctx context.Context, name string) (_ operator.Pause, isPaused bool, err error) {
 	if a.States == nil {
-		return consumerstate.Pause{}, false, errNoKafka
+		return operator.Pause{}, false, errNoKafka
 	}
 
 	state, err := a.States.Read(ctx)
 	if err != nil {
-		return consumerstate.Pause{}, false, err
+		return operator.Pause{}, false, err
 	}
 
 	pause, isPaused := state.Pauses[name]

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // ledger returns a ledger with all operations that were recorded before the call.

@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // Perform records an action, and then calls change. It is for a change that makes its checks in its own transaction.

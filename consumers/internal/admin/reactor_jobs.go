@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // The dead letter of a command does not change when the command is sent again, but only when it has been decided. So

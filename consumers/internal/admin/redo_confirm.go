@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // Redo repeats events of a plan in the name of the author of ctx. The result names each event that is not repeated,

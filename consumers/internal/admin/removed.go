@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // removedCheckInterval is how often a process checks whether another process still writes a removed projection.

@@ -11,12 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 func TestAbandonedRebuildIsReported(t *testing.T) {

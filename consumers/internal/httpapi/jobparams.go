@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // The query parameters of the operations for jobs.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // The actions in the policies.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // callResult is a message from the goroutine of a call.

@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Queue is the table of jobs of one system. It is safe for concurrent use. Unless a method says otherwise, its errors

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Summary describes the unfinished jobs of a consumer or a shard.

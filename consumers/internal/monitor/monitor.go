@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (

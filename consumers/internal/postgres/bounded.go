@@ -8,8 +8,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // boundedSink is a sink that applies each partition up to an end offset, and ignores later records. Verify and Diff

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Channel is the channel on which sinks announce that checkpoints have moved.

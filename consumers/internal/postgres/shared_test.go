@@ -19,9 +19,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // sharedModels are read models in one store. All use the same statement on a table with the same name, and the table

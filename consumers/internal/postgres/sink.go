@@ -17,11 +17,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

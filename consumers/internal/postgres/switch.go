@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // errBehind rolls back the transaction of a switch if the new version cannot become active yet.

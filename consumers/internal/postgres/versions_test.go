@@ -18,10 +18,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func versions(t *testing.T, store *postgres.Store, m words) *postgres.Versions {

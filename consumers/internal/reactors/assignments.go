@@ -4,8 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // assignment is an assigned partition of an events topic, with its dead letters. Once it has been added to assignments,

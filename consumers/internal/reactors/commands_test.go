@@ -9,8 +9,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 func TestAnInsertedCommandDoesNotChangeTheIDOfTheNextOne(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // errPartlyErased is the reason why single commands are not derived from an event with erased fields.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // EachJob calls visit for the dead-lettered and the dropped events and commands, in any order. The reactor need not be

@@ -7,10 +7,10 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // The commands of one event that have the same type and stream differ only in their bodies and their positions. If a

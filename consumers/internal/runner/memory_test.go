@@ -10,8 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // memorySink is an in-memory sink that fulfills the Sink contract: it compares and sets checkpoints, and stores dead

@@ -5,8 +5,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
 // addSpans adds a span to the trace of each event and outcome that was just stored, including retries. The span

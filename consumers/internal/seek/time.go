@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // OffsetAt returns the offset of the first event in a span of an events topic that was recorded at or after a time, or

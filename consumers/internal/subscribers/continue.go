@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/internal/wire/causation"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
 )
 
 // The results of a call whose handler has returned consumers.Continue. They do not wrap that error, because

@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue/jobtest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // measuredQueue is a queue with one connection, whose reads can be counted.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
 // maxKeyBytes is how much of a key is stored as text. digestMark separates that text from the digest of the key.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 

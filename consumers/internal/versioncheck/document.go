@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // document is the form in which states, views, rows and the documents of indexes are compared. It contains the fields

@@ -15,9 +15,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/tenancy"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // scratch runs a custom projection on tables of its own. It creates them in a transaction that is never committed, so

@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // subject is a part of the program whose results have digests.

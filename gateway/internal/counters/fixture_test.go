@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/counters"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 

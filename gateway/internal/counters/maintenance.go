@@ -5,7 +5,7 @@ import (
 	"embed"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 //go:embed migrations/*.sql

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 )
 
 // fixedCaller is an Authenticator for which every request has the same caller.

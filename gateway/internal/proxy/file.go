@@ -15,14 +15,13 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
-	"github.com/cqrsflow/cqrsflow/internal/base/strictyaml"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Table is the content of a routes file.
@@ -152,7 +151,7 @@ func ReadTable(path string) (Table, error) {
 
 // ParseTable parses the text of a routes file. The name parameter identifies the file in error messages.
 func ParseTable(name string, text []byte) (Table, error) {
-	root, err := strictyaml.Root(text)
+	root, err := textfile.YAML(text)
 	if err != nil {
 		return Table{}, fmt.Errorf("%w: %s: %s", event.ErrConfig, name, strings.TrimPrefix(err.Error(), "yaml: "))
 	}

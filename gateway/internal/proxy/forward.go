@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // forward sends the request to the backend of its route. A composite route has no backend. Each of its parts is

@@ -16,10 +16,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // echo responds with the request that it got.
@@ -293,7 +293,7 @@ func TestOutcomeUnknown(t *testing.T) {
 func TestTrust(t *testing.T) {
 	keys, others := readKeyring(t), readKeyring(t)
 	var seen principal.Principal
-	behind := authn.Trust(keys, slog.New(slog.DiscardHandler),
+	behind := httpserver.Trust(keys, slog.New(slog.DiscardHandler),
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			seen = principal.FromContext(r.Context())
 			echo(w, r)
@@ -350,7 +350,7 @@ func TestTrust(t *testing.T) {
 // gateways, and a client that guesses passwords does not slow down the other clients of the same gateway.
 func TestTrustedSource(t *testing.T) {
 	keys := readKeyring(t)
-	behind := startBackend(t, authn.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
+	behind := startBackend(t, httpserver.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Table = signedTableTo(behind, keys)
 		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
@@ -426,7 +426,7 @@ func TestForeignBackend(t *testing.T) {
 	var seen principal.Principal
 	trust := func(keys *signature.Keyring) string {
 		return startBackend(t,
-			authn.Trust(keys, slog.New(slog.DiscardHandler),
+			httpserver.Trust(keys, slog.New(slog.DiscardHandler),
 				http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					seen = principal.FromContext(r.Context())
 					w.Header()["Set-Cookie"] = []string{"__Host-cqrsflow-console=forged; Secure; Path=/", "theirs=2"}

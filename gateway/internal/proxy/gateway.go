@@ -14,9 +14,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // Config configures a Gateway.
@@ -69,7 +69,7 @@ type Gateway struct {
 	backends map[string]*backend
 	// origins allows mutating requests from the pages of Config.Origins. sameOrigin allows them only from pages of the
 	// same origin.
-	origins    *authn.Origins
+	origins    *httpserver.Origins
 	sameOrigin *http.CrossOriginProtection
 	// compress wraps a handler so that its responses are compressed with gzip.
 	compress func(http.Handler) http.HandlerFunc
@@ -149,7 +149,7 @@ func (g *Gateway) add(cfg Route) error {
 
 // setUpMiddleware creates the cross-origin checks and the compression of responses.
 func (g *Gateway) setUpMiddleware() (err error) {
-	if g.origins, err = authn.NewOrigins(g.cfg.Origins); err != nil {
+	if g.origins, err = httpserver.NewOrigins(g.cfg.Origins); err != nil {
 		return err
 	}
 

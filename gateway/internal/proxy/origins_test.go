@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // An API without a Gateway in front treats pages in browsers as a Gateway does.
@@ -19,7 +19,7 @@ func TestOriginsWithoutAGateway(t *testing.T) {
 		}
 	})
 	for _, sites := range [][]string{{ours}, nil} {
-		o, err := authn.NewOrigins(sites)
+		o, err := httpserver.NewOrigins(sites)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func TestOriginsWithoutAGateway(t *testing.T) {
 		}
 	}
 
-	if _, err := authn.NewOrigins([]string{"https://shop.example/x"}); !errors.Is(err, event.ErrConfig) {
+	if _, err := httpserver.NewOrigins([]string{"https://shop.example/x"}); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("an origin with a path: %v", err)
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // problem is an error in the form that callers receive. Problems of the backends have the same form.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Route describes one or more operations: their methods and paths, the callers that may use them, and the backend.

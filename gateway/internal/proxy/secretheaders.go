@@ -12,8 +12,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // headerName matches the names that header_files accepts.

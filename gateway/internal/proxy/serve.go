@@ -14,10 +14,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
+	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
 // call is a request on its way through the gateway.
@@ -255,7 +255,7 @@ func (g *Gateway) authenticate(call *call) error {
 	case errors.Is(err, authn.ErrUnauthenticated) && token != "":
 		return tokenRejected(err)
 	case errors.Is(err, authn.ErrUnauthenticated), isVisitor && !call.route.Open:
-		return authn.Unauthenticated(err)
+		return httpserver.Unauthenticated(err)
 	case err != nil: // callers that cannot be identified are rejected
 		return httpserver.Unavailable("The caller cannot be authenticated at present; nothing was done.").Because(err)
 	}
@@ -298,7 +298,7 @@ func (g *Gateway) prepare(call *call) {
 	}
 
 	if !call.route.Public {
-		authn.WithoutOrigin(header)
+		httpserver.WithoutOrigin(header)
 	}
 }
 

@@ -19,8 +19,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // serviceTable returns a table that routes all paths below the prefix to a custom backend.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
 

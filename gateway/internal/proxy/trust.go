@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 )
 
 // signatureLifetime is how long a request's signatures are valid. It covers the time to reach the backend, and

@@ -18,9 +18,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 

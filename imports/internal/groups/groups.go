@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
 // Converter contains the functions of an imports.Spec. Row is the public type of a row.

@@ -8,8 +8,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // TestImport in package cli covers the other cases, on a running system.

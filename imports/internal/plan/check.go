@@ -15,10 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/imports/internal/groups"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 // Config contains the arguments of New.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Plan contains the commands of a file. It must be closed.

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 // Reach is what the commands of an import can set in motion. Only a handler knows which events it appends, so this

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // Token is the operator's token in all tests. Request sends it, unless the caller passes an Authorization header.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
 )
 
 // Identity holds the settings that the "identity" role needs on real servers. Keys and secrets are in files, mails are

@@ -9,17 +9,16 @@ import (
 	oteltrace "go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
@@ -61,7 +60,7 @@ type Config struct {
 	// Streams limits and checks the connections of live queries. A gateway in the same process shares it. If it is nil,
 	// the default limits of package sse apply.
 	Streams *sse.Streams
-	Extensions
+	api.Extensions
 	// Reactions returns the IDs of the commands that reactors may have sent for an event. It is nil if there are no
 	// reactors.
 	Reactions func(e *event.Envelope) []string
@@ -119,38 +118,4 @@ func (c *Config) validate() error {
 
 func configErrorf(format string, args ...any) error {
 	return fmt.Errorf("%w: api: %s", event.ErrConfig, fmt.Sprintf(format, args...))
-}
-
-// Extensions contains the additions of features to the API. The zero value adds nothing.
-type Extensions struct {
-	// Endpoints are additional queries.
-	Endpoints []api.Endpoint
-	// Operations are additional operations for operators.
-	Operations []operator.Operation
-	// Check validates a decoded command before it is published. A non-nil result rejects the request.
-	Check func(t *aggregates.Type, command any) *event.FieldError
-	// Assigner chooses the variants that decide commands.
-	Assigner api.Assigner
-	// Described are operations that other services serve at the same address. The OpenAPI document includes them.
-	Described []apidoc.Operation
-	// Problems are the problems that only the Described operations return.
-	Problems []apidoc.Problem
-	// Outbound are the outbound topics. The AsyncAPI document includes them.
-	Outbound []apidoc.OutboundTopic
-}
-
-// Add adds the extensions of another feature. Only one feature can have a Check or an Assigner.
-func (e *Extensions) Add(other Extensions) {
-	e.Endpoints = append(e.Endpoints, other.Endpoints...)
-	e.Operations = append(e.Operations, other.Operations...)
-	e.Described = append(e.Described, other.Described...)
-	e.Problems = append(e.Problems, other.Problems...)
-	e.Outbound = append(e.Outbound, other.Outbound...)
-	if other.Check != nil {
-		e.Check = other.Check
-	}
-
-	if other.Assigner != nil {
-		e.Assigner = other.Assigner
-	}
 }

@@ -3,8 +3,8 @@ package apiserver
 import (
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // The examples of commands can be parsed, and keep the rules of their schemas.

@@ -22,15 +22,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/transport"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/query"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
@@ -674,8 +674,8 @@ var update = flag.Bool("update", false, "rewrite golden responses")
 
 // shopComments returns the comments of the shop's schemas.
 func shopComments() map[string]string {
-	entries := []catalog.Entry{{Schema: order.Schema}, {Schema: customer.Schema}}
-	resolved, err := catalog.New(catalog.Builtins{}, entries...)
+	entries := []program.Entry{{Schema: order.Schema}, {Schema: customer.Schema}}
+	resolved, err := program.NewCatalog(program.Builtins{}, entries...)
 	if err != nil {
 		panic(err) // the schemas are compiled in, so this is a programming error
 	}

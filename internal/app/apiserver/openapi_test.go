@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Postgres is the database that a Monitor probes. Its heartbeat is a sequence, which needs no locks and no vacuum.
@@ -65,7 +65,7 @@ func (p Postgres) probe(ctx context.Context) (primary pg.ServerID, err error) {
 	}
 
 	// The other processes decide which of the two clocks is wrong: they write heartbeats only if theirs agree.
-	problem, err := deployment.CompareClocks(ctx, p.Clock, conn)
+	problem, err := process.CompareClocks(ctx, p.Clock, conn)
 	if problem != "" {
 		return primary, fmt.Errorf("%w: %s", errWrongClock, problem)
 	}

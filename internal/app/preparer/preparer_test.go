@@ -21,9 +21,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // fixture is a Preparer with one function for Book, and one that always succeeds for Charge.

@@ -5,13 +5,13 @@ import (
 	"net/http"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
@@ -58,7 +58,7 @@ type Vault interface {
 // Served is the result of Extension.Serve. The zero value adds nothing.
 type Served struct {
 	// API contains the additions to the HTTP API of the role "api".
-	API apiserver.Extensions
+	API api.Extensions
 	// Backend is served on the public port, behind the gateway if there is one.
 	Backend *Backend
 	// OnOperationsPort contains handlers for the operations port, by their patterns.

@@ -8,13 +8,13 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Feature describes an extension of cqrsflow. It is the only way in which a package can extend the core, which is

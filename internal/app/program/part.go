@@ -9,14 +9,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/imports"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/part"
 )
 
 // unwrapped is the content of a cqrsflow.Part: an entry of the catalog, a feature, or both.
 type unwrapped struct {
-	entry   *catalog.Entry
+	entry   *Entry
 	feature *Feature
 	// item is set in addition to feature, if an application can add the feature several times.
 	item any
@@ -33,20 +32,20 @@ func unwrap(p part.Part) unwrapped {
 	case unwrapped:
 		return content
 	case projection.Spec:
-		return unwrapped{entry: &catalog.Entry{Projection: &content}}
+		return unwrapped{entry: &Entry{Projection: &content}}
 	case reactor.Spec:
-		return unwrapped{entry: &catalog.Entry{Reactor: &content}}
+		return unwrapped{entry: &Entry{Reactor: &content}}
 	case subscriber.Spec:
-		return unwrapped{entry: &catalog.Entry{Subscriber: &content}}
+		return unwrapped{entry: &Entry{Subscriber: &content}}
 	case imports.Spec:
-		return unwrapped{entry: &catalog.Entry{Import: &content}}
+		return unwrapped{entry: &Entry{Import: &content}}
 	default:
 		return unwrapped{}
 	}
 }
 
 // PartOf returns an entry of the catalog as a part.
-func PartOf(p catalog.Entry) part.Part { return unwrapped{entry: &p}.wrap() }
+func PartOf(p Entry) part.Part { return unwrapped{entry: &p}.wrap() }
 
 // FeaturePart returns a feature as a part.
 func FeaturePart(f Feature) part.Part { return ItemPart(f, nil) }
@@ -59,7 +58,7 @@ func ItemPart(f Feature, item any) part.Part {
 }
 
 // WithEntry adds an entry of the catalog to a feature's part.
-func WithEntry(p part.Part, entry catalog.Entry) part.Part {
+func WithEntry(p part.Part, entry Entry) part.Part {
 	content := unwrap(p)
 	content.entry = &entry
 	return content.wrap()

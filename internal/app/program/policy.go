@@ -6,16 +6,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // CommandLine is the name of the service that publishes commands from the command line: "service:cli".
 const CommandLine = "cli"
 
 // Vocabulary returns all names that a program's policies can refer to.
-func Vocabulary(set *catalog.Catalog) (*policy.Vocabulary, error) {
+func Vocabulary(set *Catalog) (*policy.Vocabulary, error) {
 	// Custom projections do not belong to a single aggregate, so policies name them separately. Their relations are
 	// those that their queries apply.
 	var models []policy.ReadModel

@@ -3,14 +3,13 @@ package program
 import (
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
 // The generated policy is valid for every legal name of a field or a reactor.
 func TestPolicyOfAnyName(t *testing.T) {
-	prog, err := New(PartOf(catalog.Entry{Type: shoptest.Order}))
+	prog, err := New(PartOf(Entry{Type: shoptest.Order}))
 	if err != nil {
 		t.Fatal(err)
 	}

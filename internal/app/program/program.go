@@ -1,7 +1,3 @@
-// Package program turns the parts of an application into a [Program]: a catalog of its aggregates, consumers and
-// queries, and its features. It also contains the contract between cqrsflow and a feature. Read feature.go first.
-//
-// A Program is a description, and starts nothing. Package app runs it, and the command line inspects it.
 package program
 
 import (
@@ -11,14 +7,13 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/part"
 )
 
 // Program consists of the application's parts and its features. It is immutable.
 type Program struct {
-	*catalog.Catalog
+	*Catalog
 	Features []*Feature
 	// Schema describes the settings of the core and of the features.
 	Schema *config.Schema
@@ -41,8 +36,8 @@ var (
 // New checks the parts, and connects them. Errors wrap event.ErrConfig.
 func New(parts ...part.Part) (*Program, error) {
 	prog := &Program{}
-	builtIn := catalog.Builtins{ReservedNames: []string{"processor"}, Paths: slices.Clone(apiPaths)}
-	var entries []catalog.Entry
+	builtIn := Builtins{ReservedNames: []string{"processor"}, Paths: slices.Clone(apiPaths)}
+	var entries []Entry
 	var sections []config.Section
 	var roles []config.Role
 	for i, wrapped := range parts {
@@ -107,12 +102,12 @@ func New(parts ...part.Part) (*Program, error) {
 
 	// The application's parts must not use the names of the built-in consumers. To find these consumers, start with a
 	// preliminary set that contains none of the application's parts.
-	prog.Catalog = &catalog.Catalog{Types: builtIn.Types, Closed: builtIn.Closed}
+	prog.Catalog = &Catalog{Types: builtIn.Types, Closed: builtIn.Closed}
 	for _, c := range prog.Consumers(defaults) {
 		builtIn.Projections = append(builtIn.Projections, c.Projection)
 	}
 
-	if prog.Catalog, err = catalog.New(builtIn, entries...); err != nil {
+	if prog.Catalog, err = NewCatalog(builtIn, entries...); err != nil {
 		return nil, err
 	}
 

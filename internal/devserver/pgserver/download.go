@@ -15,7 +15,7 @@ import (
 
 	embedded "github.com/fergusstrange/embedded-postgres"
 
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // RepositoryEnv is the environment variable with the URL of the Maven repository from which binaries are downloaded.

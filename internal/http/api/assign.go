@@ -5,7 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // This file assigns commands and previews to the variants of experiments (A/B tests). The "unit" of an experiment is

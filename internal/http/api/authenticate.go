@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 )
 
 // authenticate puts the principal into the request's context. It is called for every route except those with

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
 // SingleHeader returns the value of a header and whether the header is present. A repeated header is an error.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
 // QueryParam is a query parameter, as the route accepts it and as the document describes it.

@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // ProblemOfOutcome returns the problem for a command that was refused.

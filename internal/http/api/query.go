@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
 // QueryRequest reads the headers that all queries have in common. Call it after reading the query parameters, because

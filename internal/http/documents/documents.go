@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Config is the input of Build. Most fields are documented in apiserver.Config.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Builder builds the OpenAPI document from the routes.

@@ -14,8 +14,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 )
 
 // SecurityScheme is the name of the security scheme of operations that need an access token.

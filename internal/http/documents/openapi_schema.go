@@ -15,11 +15,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // SchemaPrefix is the prefix of references to named schemas.
@@ -272,7 +272,7 @@ func schemaNamer() func(t reflect.Type, hint string) string {
 
 		name := cmp.Or(schemaNames[t], huma.DefaultSchemaNamer(t, hint))
 		pkg := t.PkgPath()
-		hasGeneralNames := pkg == module+"/internal/jobs" // such as Page and Record
+		hasGeneralNames := pkg == module+"/internal/operator/jobs" // such as Page and Record
 		if hasGeneralNames || (pkg != "" && !strings.HasPrefix(pkg, module+"/")) {
 			name = path.Base(pkg) + "." + name
 		}

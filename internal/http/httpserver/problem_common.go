@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 )
 
 // Malformed returns the problem for a request that cannot be parsed (400).
@@ -11,11 +12,12 @@ func Malformed(detail string, errs ...event.FieldError) *Problem {
 	return NewProblem(http.StatusBadRequest, "malformed_request", "Malformed request", detail, errs...)
 }
 
-// Unauthenticated returns the problem for a request that lacks a required valid token (401).
-func Unauthenticated() *Problem {
-	return NewProblem(http.StatusUnauthorized, "unauthenticated", "Unauthenticated",
-		"This needs a valid access token.").
-		With("WWW-Authenticate", "Bearer")
+// Unauthenticated returns the problem for a request that lacks a required valid token (401). The cause may be nil. If
+// it has an authn.Reason, the problem tells the caller that reason.
+func Unauthenticated(cause error) *Problem {
+	detail := authn.Explain(cause, "This needs a valid access token.")
+	return NewProblem(http.StatusUnauthorized, "unauthenticated", "Unauthenticated", detail).
+		With("WWW-Authenticate", "Bearer").Because(cause)
 }
 
 // CrossOrigin returns the problem for a request from a page of an untrusted site (403).

@@ -7,7 +7,7 @@ import (
 
 	oteltrace "go.opentelemetry.io/otel/trace"
 
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
 )
 
 // Trace is the W3C trace context of a request (https://www.w3.org/TR/trace-context/). It continues the caller's trace

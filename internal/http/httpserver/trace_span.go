@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	oteltrace "go.opentelemetry.io/otel/trace"
 
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
 )
 
 // Begin starts a span for the request, in the caller's trace if there is one. It sets Parent, so that later spans are

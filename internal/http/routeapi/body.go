@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 // The large bodies of a route share a memory limit, because anyone can send them to a public route. The limit is

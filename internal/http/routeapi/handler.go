@@ -15,10 +15,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
 // maxRunning limits the calls of one route's handler that run at the same time. Calls that have exceeded their timeout

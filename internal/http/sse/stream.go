@@ -162,7 +162,7 @@ func (s *stream) reauthenticate() error {
 	case errors.Is(err, event.ErrUnavailable) || ctx.Err() != nil:
 		s.rejection = httpserver.Unavailable("The caller cannot be authenticated at present.")
 	case err != nil || !samePrincipal(current, s.request.Caller):
-		s.rejection = httpserver.Unauthenticated()
+		s.rejection = httpserver.Unauthenticated(nil)
 		s.rejection.Detail = "The token or the session has ended, or the caller's roles have changed."
 	default:
 		return nil

@@ -17,17 +17,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
-
-// Pause says that a consumer does not run.
-type Pause struct {
-	Since     time.Time `json:"since"`
-	By        string    `json:"by,omitempty" doc:"The operator who has paused the consumer."`
-	Reason    string    `json:"reason,omitempty"`
-	Loss      string    `json:"loss,omitempty" doc:"The loss after which a resume needs a confirmation."`
-	Automatic bool      `json:"automatic,omitempty" doc:"True if only the loss has paused the consumer, and no operator."`
-}
 
 // problem is the reason why a consumer cannot continue, as a process has seen it at a time.
 type problem struct {
@@ -54,7 +46,7 @@ const requestTimeout = 10 * time.Second
 // State is the content of the topic at some time. It must not be modified.
 type State struct {
 	// Pauses contains the paused consumers, by name.
-	Pauses map[string]Pause
+	Pauses map[string]operator.Pause
 	// Database is the zero value if no process has recorded a database.
 	Database Database
 	// IsProbed is true while a starting process asks whether that database is still in use.
@@ -157,7 +149,7 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 	}
 
 	state := &State{
-		Pauses:   map[string]Pause{},
+		Pauses:   map[string]operator.Pause{},
 		Unplaced: map[string]time.Time{},
 		problems: map[string]problem{},
 		stores:   map[string]storesReport{},
@@ -185,13 +177,13 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 }
 
 // PauseRecord returns the record that pauses a consumer of the system with a prefix.
-func PauseRecord(prefix, consumer string, pause Pause) *kgo.Record {
+func PauseRecord(prefix, consumer string, pause operator.Pause) *kgo.Record {
 	value, _ := json.Marshal(pause) // only a year beyond 9999 fails
 	return &kgo.Record{Topic: topology.ConsumersTopic(prefix), Key: []byte(pausePrefix + consumer), Value: value}
 }
 
 // Pause pauses a consumer.
-func (t *Topic) Pause(ctx context.Context, consumer string, pause Pause) error {
+func (t *Topic) Pause(ctx context.Context, consumer string, pause operator.Pause) error {
 	return t.produce(ctx, PauseRecord(t.prefix, consumer, pause))
 }
 

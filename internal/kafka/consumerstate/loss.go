@@ -8,19 +8,21 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // A loss can take away the evidence that work has been done. So it pauses all consumers with effects (docs/adr/0073).
 
 // AfterLoss returns a copy of pauses in which the named consumers are paused because of a loss. loss is a clause, such
 // as "PostgreSQL was lost".
-func AfterLoss(pauses map[string]Pause, names []string, loss string) map[string]Pause {
-	after := map[string]Pause{}
+func AfterLoss(pauses map[string]operator.Pause, names []string, loss string) map[string]operator.Pause {
+	after := map[string]operator.Pause{}
 	maps.Copy(after, pauses)
 	for _, name := range names {
 		pause, isPaused := pauses[name]
 		if !isPaused {
-			pause = Pause{Since: time.Now().UTC().Truncate(time.Millisecond), Automatic: true}
+			pause = operator.Pause{Since: time.Now().UTC().Truncate(time.Millisecond), Automatic: true}
 		}
 
 		if !strings.Contains(pause.Loss, loss) {
@@ -55,7 +57,7 @@ func (t *Topic) PauseAfterLoss(ctx context.Context, names []string, loss string)
 }
 
 // changedPauses returns a record for each pause in after that is new or different.
-func (t *Topic) changedPauses(before, after map[string]Pause) []*kgo.Record {
+func (t *Topic) changedPauses(before, after map[string]operator.Pause) []*kgo.Record {
 	var records []*kgo.Record
 	for name, pause := range after {
 		if pause != before[name] {
@@ -86,7 +88,9 @@ type Database struct {
 //
 // Both are written together. If only the pauses of a loss were written, the next check would find the same loss, and
 // pause the consumers that an operator has resumed meanwhile.
-func (t *Topic) RecordDatabase(ctx context.Context, state *State, database Database, pauses map[string]Pause) error {
+func (t *Topic) RecordDatabase(
+	ctx context.Context, state *State, database Database, pauses map[string]operator.Pause,
+) error {
 	value, _ := json.Marshal(database) // only a year beyond 9999 fails
 	records := t.changedPauses(state.Pauses, pauses)
 	records = append(records, &kgo.Record{Topic: t.name, Key: []byte(databaseKey), Value: value})

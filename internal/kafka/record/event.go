@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // Event returns the record of an event for the given topic. env.Data must not change afterwards.

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 

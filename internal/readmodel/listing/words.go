@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // SearchField is a text field that is searched. It may be repeated, or belong to a repeated message.

@@ -9,8 +9,8 @@ import (
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 func searched(t *testing.T, fields ...string) *List {

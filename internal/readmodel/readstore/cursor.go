@@ -17,8 +17,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // cursor is the end of a page: the sort key and the ID of its last row. The next page begins after this pair. So pages

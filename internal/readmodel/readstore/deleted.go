@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // ErrDeleted is the error of History.State for a deleted stream. It wraps event.ErrNotFound and has the same text, so

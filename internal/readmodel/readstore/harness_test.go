@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"

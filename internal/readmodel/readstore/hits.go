@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // This file contains the methods for searches that use a search index. The index finds the IDs of the streams, and

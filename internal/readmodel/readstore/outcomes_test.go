@@ -12,10 +12,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // addMixedCommands adds commands and transactions of every shape for the orders a and b, until both are long. The

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // StreamPrefix stands for the events of a stream up to a version.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // errRestarted means that the rows that a query has read may lack the positions that it has waited for.

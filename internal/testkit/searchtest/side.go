@@ -11,11 +11,11 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 // Side is a list in PostgreSQL. The aggregate type must use its states as events, as enginetest.Latest does. The tests

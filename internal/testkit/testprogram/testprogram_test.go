@@ -29,7 +29,7 @@ func TestSourcesOfDependenciesBecomeInputsOfTheTest(t *testing.T) {
 
 	inputs, err := os.ReadFile(logPath)
 	require.NoError(t, err)
-	for _, path := range []string{"/go.mod", "/pgtest/pgtest.go", "/internal/pg", "/internal/pg/errors.go"} {
+	for _, path := range []string{"/go.mod", "/pgtest/pgtest.go", "/readmodel/pg", "/readmodel/pg/errors.go"} {
 		assert.Contains(t, string(inputs), filepath.FromSlash(path)+"\n")
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // batchStates holds the states of a batch until their lines are written, within a limit. The first states stay in

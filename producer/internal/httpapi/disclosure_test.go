@@ -3,7 +3,7 @@ package httpapi
 import (
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 func TestPersonalDataCoversTheWholeBoundary(t *testing.T) {

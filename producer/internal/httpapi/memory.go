@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // Preparer fills in the prepared fields of commands; *preparer.Preparer implements it.

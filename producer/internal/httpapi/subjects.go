@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // Each subject of a command needs a new key, and all later commands of the partition wait until the keys are stored. A

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 )
 

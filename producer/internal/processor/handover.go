@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Each partition has a main store, called its first store. When the partition moves between workers, or between

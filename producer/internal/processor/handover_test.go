@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Two processes share a folder. When a partition moves between them, the new owner reuses the store, unless the last

@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 func TestACommandWithAFieldOfALaterReleaseHasNoEffect(t *testing.T) {

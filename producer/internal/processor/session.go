@@ -13,9 +13,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
-	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 )
 

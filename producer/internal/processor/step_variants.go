@@ -2,7 +2,7 @@ package processor
 
 import (
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // txVariants determines the variants that decide the steps of a transaction. A stream with a sticky assignment keeps

@@ -7,8 +7,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // traces contains the spans of a transaction's commands. Each span lasts from the decision to the commit.

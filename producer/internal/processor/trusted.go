@@ -3,8 +3,8 @@ package processor
 import (
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // A record without the header cqrs-auth belongs to the service of its topic, if the topic is trusted (docs/adr/0112).

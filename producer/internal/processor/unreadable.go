@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // A stream can be unreadable for two reasons. If a newer release has written to it, that release will decide its

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	"github.com/cqrsflow/cqrsflow/internal/model/transport"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 func TestWaitingCallersAreLimited(t *testing.T) {

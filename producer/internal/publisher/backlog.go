@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/pace"
-	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	"github.com/cqrsflow/cqrsflow/internal/model/transport"
 )
 
 // backlog estimates how long a new command would wait for its outcome. It counts in offsets, so it includes the

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 // A custom query can join other read models than its own, and only its statements tell which. So it runs first, and

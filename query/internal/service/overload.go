@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/pace"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
 // maxQueueTime is the longest expected wait with which a query is admitted. A query that got its connection just

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // restriction says which rows the statements of a custom query must leave out. Its check finds the mistakes of the

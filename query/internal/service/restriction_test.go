@@ -11,8 +11,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )

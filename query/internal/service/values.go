@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 var errEmpty = errors.New("it is empty; give it a value, or leave it out")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Batch contains rows that a backup saves. Its JSON form is durable (docs/format/identity.md).

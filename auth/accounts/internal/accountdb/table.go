@@ -16,7 +16,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 // CodeEmailTaken is the rejection code for an e-mail address that belongs to another user (RegisterUser, ChangeEmail).

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
 	"github.com/cqrsflow/cqrsflow/consumers/projection/projectiontest"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 const newAddress = "ada@example.net"

@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )

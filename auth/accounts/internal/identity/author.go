@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // Recorder records the actions of operators and administrators. admin.Admin describes its methods.

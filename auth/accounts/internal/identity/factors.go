@@ -7,7 +7,7 @@ import (
 
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // enrolTotp handles POST /v1/auth/mfa/totp. It creates a seed, which is the secret that the authenticator app shares.

@@ -20,8 +20,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // Apache's htpasswd and the reference implementation of Argon2 have computed these hashes of importedPassword. The

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
@@ -415,7 +415,7 @@ func Operations() []apidoc.Operation {
 // Problems returns the problem types that only this service returns, for the API document.
 func Problems() []apidoc.Problem {
 	kinds := []*problem{
-		invalidCredentials(), invalidChallenge(), invalidRefresh(), httpserver.Unauthenticated(),
+		invalidCredentials(), invalidChallenge(), invalidRefresh(), httpserver.Unauthenticated(nil),
 		httpserver.CrossOrigin(), invalidRequest(), wrongTotpCode(),
 		addressTaken(), tooManyAttempts(0), unknownRole("clark", builtInRoles),
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 

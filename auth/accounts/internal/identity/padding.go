@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // An imported hash takes a different time to verify than the dummy hash of an unknown address, so the duration of a

@@ -123,7 +123,7 @@ func problemOf(err error) *problem {
 		clone := *publicRejections[code]
 		return &clone
 	case code == codeUserNotFound, code == codeUserLocked, code == codeSessionNotFound:
-		return httpserver.Unauthenticated()
+		return httpserver.Unauthenticated(nil)
 	case errors.Is(err, event.ErrUnavailable),
 		errors.Is(err, context.DeadlineExceeded),
 		errors.Is(err, context.Canceled):

@@ -13,8 +13,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // verifier accepts "<user>" as the token of that user, who is a clerk and a customer.

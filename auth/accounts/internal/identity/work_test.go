@@ -14,7 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // workRecorder records the queries and hashes that delay a response. It ignores background tasks.

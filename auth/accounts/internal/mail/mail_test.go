@@ -22,8 +22,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -19,7 +19,7 @@ import (
 	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // Encryption is how the connection to the SMTP server is protected.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 //go:embed templates/*.txt

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // rejectionCode checks a password and returns the rejection code, or "". The message must not contain the password.

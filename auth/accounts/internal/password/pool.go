@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // ErrOverloaded means that the pool is full. Nothing was computed; try again after a second.

@@ -13,7 +13,7 @@ import (
 	"github.com/pquerna/otp/hotp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // Codes use HMAC-SHA-1 (RFC 6238), because authenticator apps support it. Collisions in SHA-1 do not break HMAC-SHA-1.

@@ -10,9 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // application is an App that runs on topics of its own.
@@ -97,7 +97,7 @@ func applyTopology(ctx context.Context, env *environment, cfg cqrsflow.Config, p
 		return err
 	}
 
-	_, err = deployment.ApplyTopology(ctx, settings, prog.Topology(env.client, settings), prog.Logs)
+	_, err = process.ApplyTopology(ctx, settings, prog.Topology(env.client, settings), prog.Logs)
 	return err
 }
 

@@ -15,11 +15,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -31,7 +31,7 @@ type backlog struct {
 	// lastOrders contains the last order of each partition.
 	lastOrders []string
 	// processes are the running processes, by name.
-	processes map[string]*process
+	processes map[string]*child
 }
 
 // paymentDelay is the number of orders that are placed between an order and its payment.
@@ -50,7 +50,7 @@ func publishBacklog(ctx context.Context, s *sandbox, orders int) (*backlog, erro
 		names:      pg.Names{Prefix: s.env.prefix},
 		orders:     orders,
 		lastOrders: make([]string, partitions),
-		processes:  map[string]*process{},
+		processes:  map[string]*child{},
 	}
 	load := &traffic{environment: s.env, Commands: Commands{Run: s.Run, Count: b.commands(), Partitions: partitions}}
 	load.source = b.source()

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // A benchmark that measures single roles runs them as child processes. A child gets the arguments and the
@@ -37,8 +37,8 @@ type childFlags struct {
 	Child string `hidden:""`
 }
 
-// process is a running child process.
-type process struct {
+// child is a running child process.
+type child struct {
 	cmd *exec.Cmd
 	// url is the address of a role's HTTP server.
 	url string
@@ -51,7 +51,7 @@ type process struct {
 const stopTimeout = 20 * time.Second
 
 // start starts a program. If it ends by itself, the measurement fails. The caller must call close.
-func (s *sandbox) start(ctx context.Context, name string, args []string, stdout io.Writer) (*process, error) {
+func (s *sandbox) start(ctx context.Context, name string, args []string, stdout io.Writer) (*child, error) {
 	ctx, stop := context.WithCancel(ctx)
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // it is this program
 	cmd.Env = s.parent.Environ
@@ -70,7 +70,7 @@ func (s *sandbox) start(ctx context.Context, name string, args []string, stdout 
 		return nil, fmt.Errorf("start the process %s: %w", name, err)
 	}
 
-	p := &process{cmd: cmd, stop: stop, ended: make(chan struct{})}
+	p := &child{cmd: cmd, stop: stop, ended: make(chan struct{})}
 	go func() {
 		defer close(p.ended)
 		_ = cmd.Wait() // ProcessState has the result
@@ -82,7 +82,7 @@ func (s *sandbox) start(ctx context.Context, name string, args []string, stdout 
 }
 
 // startRole starts a role of the benchmark's application, and waits until it is ready.
-func (s *sandbox) startRole(ctx context.Context, role string) (*process, error) {
+func (s *sandbox) startRole(ctx context.Context, role string) (*child, error) {
 	executable, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -117,16 +117,16 @@ func (s *sandbox) startRole(ctx context.Context, role string) (*process, error) 
 }
 
 // close stops the process, and waits until it has ended.
-func (p *process) close() {
+func (p *child) close() {
 	p.stop()
 	<-p.ended
 }
 
 // runChild runs the role in f.Child, until a signal arrives or the parent ends. It prints its URL when it is ready.
-func (f *childFlags) runChild(env *subcommand.Env, settings *config.Settings, parts ...cqrsflow.Part) error {
+func (f *childFlags) runChild(env *cmdline.Env, settings *config.Settings, parts ...cqrsflow.Part) error {
 	var spec childSpec
 	if err := json.Unmarshal([]byte(f.Child), &spec); err != nil {
-		return subcommand.UsageErrorf("--child: %w", err)
+		return cmdline.UsageErrorf("--child: %w", err)
 	}
 
 	cfg, err := spec.config(settings)

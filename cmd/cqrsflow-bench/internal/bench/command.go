@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/progress"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // benchCmd contains the subcommands of cqrsflow-bench.
@@ -24,15 +23,15 @@ type benchCmd struct {
 // Grammar returns the kong grammar of cqrsflow-bench.
 func Grammar(prog *program.Program) any {
 	return &benchCmd{
-		Queries:  benchQueriesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
-		Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
+		Queries:  benchQueriesCmd{Settings: cmdline.NewSettings("General", "Kafka", "Postgres")},
+		Commands: benchCommandsCmd{Settings: cmdline.NewSettings("General", "Kafka")},
+		Shop:     benchShopCmd{Settings: cmdline.NewSettings("General", "Kafka", "Postgres")},
 	}
 }
 
 // benchFlags are the flags of all benchmarks.
 type benchFlags struct {
-	subcommand.OutputFlags
+	cmdline.OutputFlags
 	CPUProfile string `name:"cpu-profile" placeholder:"FILE" help:"Write a CPU profile of this program, for go tool pprof. A child process writes FILE.ROLE."`
 }
 
@@ -40,14 +39,14 @@ type benchFlags struct {
 type Result interface{ Table(io.Writer) error }
 
 // Measure runs a benchmark. Only the report goes to standard output; progress and logs go to standard error.
-func (f *benchFlags) Measure(env *subcommand.Env, run func(Run) (Result, error)) error {
+func (f *benchFlags) Measure(env *cmdline.Env, run func(Run) (Result, error)) error {
 	stopProfile, err := f.startProfile("")
 	if err != nil {
 		return err
 	}
 	defer stopProfile()
 
-	bars := progress.New(env.Stderr).Steps()
+	bars := cmdline.NewDisplay(env.Stderr).Steps()
 	defer bars.End()
 	show := func(step string, done, total int) { bars.Show(step, int64(min(done, total)), int64(total)) }
 	result, err := run(Run{Progress: show, Logger: newLogger(bars.Display)})
@@ -93,7 +92,7 @@ func newLogger(w io.Writer) *slog.Logger {
 func checkNotNegative(flags map[string]int) error {
 	for name, v := range flags {
 		if v < 0 {
-			return subcommand.UsageErrorf("%s is %d; it must be at least 1", name, v)
+			return cmdline.UsageErrorf("%s is %d; it must be at least 1", name, v)
 		}
 	}
 
@@ -103,20 +102,20 @@ func checkNotNegative(flags map[string]int) error {
 // benchCommandsCmd is the subcommand "commands".
 type benchCommandsCmd struct {
 	benchFlags
-	Commands    int                 `help:"Number of commands. The default is 1,000,000, or with --rate the number that is sent in 20 s."`
-	Rate        int                 `xor:"latency" help:"Measure latency at this many commands per second, without waiting for earlier responses (an open loop)."`
-	Latency     int                 `xor:"latency" help:"Measure the latency of this many commands, with one in flight at a time."`
-	Guarded     bool                `help:"Sign the commands as a user, so that the processor verifies the signature and the permission of each command."`
-	Permanent   bool                `help:"Give the commands permanent IDs, like those of reactors and subscribers."`
-	Partitions  int                 `default:"2" help:"Partitions of each topic."`
-	Workers     int                 `default:"1" help:"Concurrent transactions of the processor."`
-	Replication int                 `default:"1" help:"Replicas of the benchmark's topics."`
-	Rounds      int                 `default:"3" help:"How often each side is measured; the figures are medians."`
-	Limit       time.Duration       `default:"3m" help:"Time limit of the whole benchmark. If it is too short, fewer commands are measured."`
-	Settings    subcommand.Settings `embed:""`
+	Commands    int              `help:"Number of commands. The default is 1,000,000, or with --rate the number that is sent in 20 s."`
+	Rate        int              `xor:"latency" help:"Measure latency at this many commands per second, without waiting for earlier responses (an open loop)."`
+	Latency     int              `xor:"latency" help:"Measure the latency of this many commands, with one in flight at a time."`
+	Guarded     bool             `help:"Sign the commands as a user, so that the processor verifies the signature and the permission of each command."`
+	Permanent   bool             `help:"Give the commands permanent IDs, like those of reactors and subscribers."`
+	Partitions  int              `default:"2" help:"Partitions of each topic."`
+	Workers     int              `default:"1" help:"Concurrent transactions of the processor."`
+	Replication int              `default:"1" help:"Replicas of the benchmark's topics."`
+	Rounds      int              `default:"3" help:"How often each side is measured; the figures are medians."`
+	Limit       time.Duration    `default:"3m" help:"Time limit of the whole benchmark. If it is too short, fewer commands are measured."`
+	Settings    cmdline.Settings `embed:""`
 }
 
-func (c *benchCommandsCmd) Run(env *subcommand.Env) error {
+func (c *benchCommandsCmd) Run(env *cmdline.Env) error {
 	err := checkNotNegative(map[string]int{
 		"--commands":   c.Commands,
 		"--partitions": c.Partitions,
@@ -151,20 +150,20 @@ func (c *benchCommandsCmd) Run(env *subcommand.Env) error {
 // benchShopCmd is the subcommand "shop".
 type benchShopCmd struct {
 	benchFlags
-	Contenders       []string            `default:"cqrsflow,table" enum:"cqrsflow,table,policies,shop,large,pipeline" help:"Programs to measure: cqrsflow (orders and their list), table (the same on a table of events), policies (cqrsflow with policies), shop (the whole shop), large (20 aggregate types and 10 reactors), pipeline (a bare pipeline through Kafka)."`
-	Loads            []string            `default:"1,100/s,32,512,128/stream" help:"Loads: N (clients that each send one command at a time), N/stream (the same on one stream), N/s (commands per second, without waiting for responses), idle."`
-	Rounds           int                 `default:"1" help:"How often each contender is set up. Every second round has the reverse order."`
-	Turns            int                 `default:"2" help:"How often a contender is measured at each load in each round."`
-	Turn             time.Duration       `default:"5s" help:"Duration of each measurement."`
-	WarmUp           time.Duration       `default:"3s" help:"Duration of the unmeasured load after each set-up."`
-	Partitions       int                 `help:"Default number of partitions of a topic. Overrides the setting of cqrsflow."`
-	Workers          int                 `help:"Concurrent transactions of the processor. Overrides the setting of cqrsflow."`
-	Replication      int                 `help:"Replicas of the benchmark's topics. The default is the number of brokers, but at most 3."`
-	TableConnections int                 `default:"8" help:"Size of the pool of connections of the table of events."`
-	Settings         subcommand.Settings `embed:""`
+	Contenders       []string         `default:"cqrsflow,table" enum:"cqrsflow,table,policies,shop,large,pipeline" help:"Programs to measure: cqrsflow (orders and their list), table (the same on a table of events), policies (cqrsflow with policies), shop (the whole shop), large (20 aggregate types and 10 reactors), pipeline (a bare pipeline through Kafka)."`
+	Loads            []string         `default:"1,100/s,32,512,128/stream" help:"Loads: N (clients that each send one command at a time), N/stream (the same on one stream), N/s (commands per second, without waiting for responses), idle."`
+	Rounds           int              `default:"1" help:"How often each contender is set up. Every second round has the reverse order."`
+	Turns            int              `default:"2" help:"How often a contender is measured at each load in each round."`
+	Turn             time.Duration    `default:"5s" help:"Duration of each measurement."`
+	WarmUp           time.Duration    `default:"3s" help:"Duration of the unmeasured load after each set-up."`
+	Partitions       int              `help:"Default number of partitions of a topic. Overrides the setting of cqrsflow."`
+	Workers          int              `help:"Concurrent transactions of the processor. Overrides the setting of cqrsflow."`
+	Replication      int              `help:"Replicas of the benchmark's topics. The default is the number of brokers, but at most 3."`
+	TableConnections int              `default:"8" help:"Size of the pool of connections of the table of events."`
+	Settings         cmdline.Settings `embed:""`
 }
 
-func (c *benchShopCmd) Run(env *subcommand.Env) error {
+func (c *benchShopCmd) Run(env *cmdline.Env) error {
 	err := checkNotNegative(map[string]int{
 		"--turns":             c.Turns,
 		"--turn":              int(c.Turn),
@@ -200,7 +199,7 @@ func (c *benchShopCmd) Run(env *subcommand.Env) error {
 	for _, text := range c.Loads {
 		load, err := parseLoad(text)
 		if err != nil {
-			return subcommand.UsageErrorf("--loads: %w", err)
+			return cmdline.UsageErrorf("--loads: %w", err)
 		}
 
 		shop.Loads = append(shop.Loads, load)

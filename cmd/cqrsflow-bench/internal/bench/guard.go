@@ -2,12 +2,11 @@ package bench
 
 import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
@@ -32,7 +31,7 @@ func (t *traffic) enableGuard() error {
 		Prefix: t.prefix,
 		As:     principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}},
 	}
-	vocabulary, err := program.Vocabulary(&catalog.Catalog{Types: []*aggregates.Type{t.typ}})
+	vocabulary, err := program.Vocabulary(&program.Catalog{Types: []*aggregates.Type{t.typ}})
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
@@ -67,16 +67,16 @@ func (r *QueriesReport) Table(w io.Writer) error {
 // benchQueriesCmd is the subcommand "queries".
 type benchQueriesCmd struct {
 	childFlags
-	Orders   int                 `default:"200000" help:"Number of orders, of 20,000 customers."`
-	Clients  int                 `default:"16" help:"Number of concurrent HTTP clients. A search has only one."`
-	Rounds   int                 `default:"7" help:"How often each server is measured. Every second round has the reverse order."`
-	Turn     time.Duration       `default:"1s" help:"Duration of one measurement."`
-	Settings subcommand.Settings `embed:""`
+	Orders   int              `default:"200000" help:"Number of orders, of 20,000 customers."`
+	Clients  int              `default:"16" help:"Number of concurrent HTTP clients. A search has only one."`
+	Rounds   int              `default:"7" help:"How often each server is measured. Every second round has the reverse order."`
+	Turn     time.Duration    `default:"1s" help:"Duration of one measurement."`
+	Settings cmdline.Settings `embed:""`
 }
 
-func (c *benchQueriesCmd) Run(env *subcommand.Env) error {
+func (c *benchQueriesCmd) Run(env *cmdline.Env) error {
 	if c.Orders < 1 || c.Clients < 1 || c.Rounds < 1 || c.Turn <= 0 {
-		return subcommand.UsageErrorf("--orders, --clients, --rounds and --turn must be positive")
+		return cmdline.UsageErrorf("--orders, --clients, --rounds and --turn must be positive")
 	}
 
 	settings, err := c.Settings.Find(env, "cqrsflow-bench queries", "kafka.brokers", "postgres.url")

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	shoporder "github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/gateway"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // gatewayRole is the child that runs the roles gateway and api, with the built-in accounts and the shop's policies.

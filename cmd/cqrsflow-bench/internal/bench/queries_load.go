@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
 )
 
 // queryLoad sends queries to the running processes of a backlog.

@@ -7,14 +7,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
 // servers runs measurements with child processes on the configured servers.
 type servers struct {
 	Run
-	parent   *subcommand.Env
+	parent   *cmdline.Env
 	settings *config.Settings
 	// parts are the application that the children run.
 	parts []cqrsflow.Part

@@ -12,7 +12,7 @@ type cpuUsage map[string]time.Duration
 
 // readUsage returns the CPU time of the processes, and of the servers that run on this machine. It is empty on other
 // systems than Linux.
-func readUsage(processes map[string]*process) cpuUsage {
+func readUsage(processes map[string]*child) cpuUsage {
 	const tick = 10 * time.Millisecond // see proc_pid_stat(5)
 	names := map[int]string{}
 	for name, p := range processes {

@@ -25,7 +25,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
 // libraryModule is the module path of cqrsflow.
@@ -80,10 +80,10 @@ const maxNameLength = 16
 // invalidInName matches the characters that are removed from project.Name, which must begin with a letter.
 var invalidInName = regexp.MustCompile(`^[^a-z]+|[^a-z0-9]`)
 
-func (c *initCmd) Run(env *subcommand.Env) error {
+func (c *initCmd) Run(env *cmdline.Env) error {
 	proj, err := c.project()
 	if err != nil {
-		return subcommand.UsageError{Err: err}
+		return cmdline.UsageError{Err: err}
 	}
 
 	stdPackages, err := exec.Command("go", "list", "std").Output()
@@ -94,7 +94,7 @@ func (c *initCmd) Run(env *subcommand.Env) error {
 	// The go command does not accept these names as the path of a new module.
 	reserved := append(strings.Fields(string(stdPackages)), "main", "std", "cmd", "all", "tool", "work", libraryModule)
 	if slices.Contains(reserved, proj.Module) {
-		return subcommand.UsageError{
+		return cmdline.UsageError{
 			Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s",
 				proj.Module, proj.Name),
 		}
@@ -237,7 +237,7 @@ func prepareDir(dir string) (undo func() error, err error) {
 }
 
 // create writes the files of the module, and generates its code.
-func (p project) create(env *subcommand.Env) error {
+func (p project) create(env *cmdline.Env) error {
 	if err := p.write(); err != nil {
 		return err
 	}
@@ -285,7 +285,7 @@ func (p project) buildEnv() []string {
 }
 
 // runGoTools generates the code of the schema, adds the module's requirements, and copies the chart.
-func (p project) runGoTools(env *subcommand.Env) error {
+func (p project) runGoTools(env *cmdline.Env) error {
 	for _, args := range [][]string{
 		{"run", "-mod=mod", libraryModule + "/cmd/protogo"},
 		{"mod", "tidy"},

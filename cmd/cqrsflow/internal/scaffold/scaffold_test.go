@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -57,7 +57,7 @@ func TestOnlyAModuleInTheCloneNeedsAWorkspace(t *testing.T) {
 func TestNothingIsOverwrittenOrLeftHalfDone(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	e := &subcommand.Env{Ctx: ctx, Stdout: io.Discard, Stderr: io.Discard}
+	e := &cmdline.Env{Ctx: ctx, Stdout: io.Discard, Stderr: io.Discard}
 	for entry, want := range map[string]string{"notes": "is not empty", ".git": context.Canceled.Error()} {
 		dir := filepath.Join(t.TempDir(), "desk")
 		if err := os.MkdirAll(filepath.Join(dir, entry), 0o755); err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 

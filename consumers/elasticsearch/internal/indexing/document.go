@@ -8,8 +8,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
 // With joins, the low bits of an external version contain the sum of the joined versions. The sum can fall only if a

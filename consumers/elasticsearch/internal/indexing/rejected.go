@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // checkReplacement returns an error if a new version of a custom index, which has been refreshed, has rejected more

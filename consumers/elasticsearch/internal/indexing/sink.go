@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // sink sends documents to an index, and then stores the progress in PostgreSQL, through the embedded Sink.

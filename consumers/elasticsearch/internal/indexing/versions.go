@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Versions manages the versions of an Index. They are recorded in PostgreSQL, like the versions of other read models.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // Root is the path prefix of all pages, except for the targets of links in emails (see Links).
@@ -47,7 +47,7 @@ type Config struct {
 }
 
 // Console is an http.Handler that serves all pages. It is safe for concurrent use. It does not protect itself against
-// cross-site request forgery, so it must be behind a gateway or authn.Origins. Both reject forms from other sites.
+// cross-site request forgery, so it must be behind a gateway or httpserver.Origins. Both reject forms from other sites.
 type Console struct {
 	cfg     Config
 	client  *http.Client

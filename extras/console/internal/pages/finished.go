@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net/url"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // finishedData is the data of the page of finished jobs.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/extras/console/internal/pages"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // fake is the part of the API that the console uses. Responses can be replaced by path. Tokens are at1, at2, … and rt1,

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // jobsPath is the API's path of the jobs.

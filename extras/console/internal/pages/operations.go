@@ -3,7 +3,7 @@ package pages
 import (
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // operationsData is the data of the page of operations.

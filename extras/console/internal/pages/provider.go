@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // providerLoginPath is the path prefix of logins with an OpenID Connect provider. The path of a provider's redirect URI

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/cqrsflow/cqrsflow/extras/console/internal/pages"
-	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/access/token"
 )
 
 // idp is a provider of OpenID Connect: the part of it that the console uses.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // redoData is the data of the page that repeats past events.

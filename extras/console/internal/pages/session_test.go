@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/extras/console/internal/pages"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // OWASP ASVS 5.0, 3.3.1 to 3.3.4: the session is in a cookie that only the console can read, and that only its own

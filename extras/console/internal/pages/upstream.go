@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/security/authn"
 )
 
 // deviceCookie is set by the "identity" role. It exempts a device that has logged in before from the throttling that

@@ -36,9 +36,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/evolution"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/evolution"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

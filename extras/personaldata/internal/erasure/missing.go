@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 

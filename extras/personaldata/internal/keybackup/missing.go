@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // missingKeys counts the keys that events need, but that are neither in a key file nor in PostgreSQL. An erased or lost

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keyfile"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/protobuf/personal"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // Save implements program.KeyBackup.Save.

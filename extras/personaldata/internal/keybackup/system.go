@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keyfile"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // batchSize is the number of keys or events for which one statement is sent to PostgreSQL.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/encryption"
-	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
 // Wrapper encrypts data keys with the configured wrapping keys. It is immutable and safe for concurrent use.

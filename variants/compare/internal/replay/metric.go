@@ -3,7 +3,7 @@ package replay
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/stats"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // The program that compares is often a later release than those which have decided the commands, so its own default

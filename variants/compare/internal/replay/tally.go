@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/stats"
 )
 

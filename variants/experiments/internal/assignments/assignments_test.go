@@ -14,10 +14,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"

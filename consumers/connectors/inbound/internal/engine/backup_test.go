@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 func (f *fixture) save() (lines []string) {

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // If the response to a commit is lost, the intake commits the same records again, together with later ones.

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // Config configures an Engine. Run requires all fields but FromEnd, RetryOn, MaxRepeatAge, CheckPause, IsPaused and

@@ -26,9 +26,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/seek"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestEachRecordHasItsEffectOnceAndInOrder(t *testing.T) {

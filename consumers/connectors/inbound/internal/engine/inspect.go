@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // ErrNeedsOperator means that an inbound could skip or repeat records if it continued. Engine.Seek resolves it.

@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 const (

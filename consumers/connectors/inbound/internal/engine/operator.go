@@ -9,9 +9,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
 var _ admin.Consumer = (*Engine)(nil)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
 // An undecided attempt does not tell whether a server is unavailable for all records, or only for this one. Such a

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 const (

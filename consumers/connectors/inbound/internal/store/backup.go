@@ -12,8 +12,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/pg"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Job, or Doubt.

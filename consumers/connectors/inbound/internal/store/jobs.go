@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/jobqueue"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 // Shard returns the jobs of the inbound.
