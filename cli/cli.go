@@ -92,11 +92,11 @@ func newCLI(prog *program.Program) *cli {
 func grammar(prog *program.Program) (any, []kong.Option) {
 	var options []kong.Option
 	for _, feature := range prog.Features {
-		if feature.Commands == nil {
+		if feature.CommandLine.Commands == nil {
 			continue
 		}
 
-		for _, command := range feature.Commands(prog) {
+		for _, command := range feature.CommandLine.Commands(prog) {
 			options = append(options, kong.DynamicCommand(command.Name, command.Help, command.Group, command.Grammar))
 		}
 	}

@@ -71,11 +71,11 @@ func TestAMissingCommandNamesItsPart(t *testing.T) {
 	require.NoError(t, err)
 
 	for _, feature := range shop().Features {
-		if feature.Commands == nil {
+		if feature.CommandLine.Commands == nil {
 			continue
 		}
 
-		for _, command := range feature.Commands(shop()) {
+		for _, command := range feature.CommandLine.Commands(shop()) {
 			var stderr bytes.Buffer
 			env := &cmdline.Env{Program: withoutFeatures, Args: []string{command.Name}, Stderr: &stderr}
 			require.Equal(t, cmdline.ExitUsage, commandLine.Run(t.Context(), env))

@@ -144,7 +144,7 @@ type devSession struct {
 const catchUpBarDelay = 2 * time.Second
 
 // onStarted waits for readiness, prints the welcome text, and runs the import.
-func (d *devSession) onStarted(ctx context.Context, system *app.System) error {
+func (d *devSession) onStarted(ctx context.Context, system app.Started) error {
 	var bar *cmdline.Bar
 	waitStart := time.Now()
 	notes, err := system.Finish(ctx, func(done, total int64) {

@@ -204,8 +204,10 @@ func TestDevResetsOneAggregate(t *testing.T) {
 	assert.Contains(t, d.failToStart(), "`dev --reset-aggregate booking`")
 
 	interrupting := program.FeaturePart(program.Feature{
-		Name:            "interrupting",
-		ResetAggregates: func(context.Context, *config.Settings, []string) error { return errors.New("interrupted") },
+		Name: "interrupting",
+		Embedded: program.EmbeddedHooks{
+			ResetAggregates: func(context.Context, *config.Settings, []string) error { return errors.New("interrupted") },
+		},
 	})
 	d.use(append([]cqrsflow.Part{interrupting}, edited...)...)
 	require.Contains(t, d.failToStart("--reset-aggregate", "booking"), "interrupted")

@@ -16,5 +16,5 @@ import (
 //
 // The part is invalid if it has kgo.SeedBrokers, or an option for producing, consuming or consumer groups.
 func KafkaOptions(options ...kgo.Opt) cqrsflow.Part {
-	return program.ItemPart(program.Feature{Name: "Kafka options"}, program.KafkaOptions(options))
+	return program.ItemPart(program.Feature{Name: "Kafka options"}, program.KafkaOptions(options), nil)
 }

@@ -35,20 +35,20 @@ func (c *recoverCmd) Run(env *cmdline.Env) (err error) {
 	}
 
 	logger := newLogger(settings, env.Renaming(env.Stderr), cmdline.IsTerminal(env.Stderr))
-	if embedded := env.Program.Feature("embedded"); embedded != nil {
+	if feature := env.Program.Feature("embedded"); feature != nil {
 		isDev := !settings.Has("kafka.brokers")
 		if isDev {
 			settings.Operator.By = cmp.Or(settings.Operator.By, cmdline.LocalUser())
 		}
 
-		stop, startErr := embedded.Offline(env.Ctx, settings, logger)
+		stop, startErr := feature.Embedded.StartKafka(env.Ctx, settings, logger)
 		if startErr != nil {
 			return startErr
 		}
 		defer func() { err = errors.Join(err, stop()) }()
 
 		if isDev && settings.Has("kafka.brokers") && backup.NeedsPostgres(env.Program) {
-			stopPostgres, startErr := embedded.OfflinePostgres(env.Ctx, settings, logger)
+			stopPostgres, startErr := feature.Embedded.StartPostgres(env.Ctx, settings, logger)
 			if startErr != nil {
 				return startErr
 			}

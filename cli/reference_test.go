@@ -31,7 +31,7 @@ func TestCommandLineIsDocumented(t *testing.T) {
 	t.Run("the page has every feature with subcommands", func(t *testing.T) {
 		var documented []string
 		for _, feature := range prog.Features {
-			if feature.Commands != nil {
+			if feature.CommandLine.Commands != nil {
 				documented = append(documented, feature.Name)
 			}
 		}
@@ -165,7 +165,7 @@ func availability(prog *program.Program, name string) string {
 
 	hasName := func(command program.Command) bool { return command.Name == name }
 	for _, feature := range prog.Features {
-		if feature.Commands != nil && slices.ContainsFunc(feature.Commands(prog), hasName) {
+		if feature.CommandLine.Commands != nil && slices.ContainsFunc(feature.CommandLine.Commands(prog), hasName) {
 			return "applications with `" + feature.Name + ".Part`"
 		}
 	}

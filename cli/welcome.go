@@ -13,8 +13,8 @@ import (
 )
 
 // printWelcome prints the first screen of `cqrsflow dev`, with all addresses and a first command to try.
-func (d *devSession) printWelcome(system *app.System, notes []string) {
-	devFile := system.DevFile()
+func (d *devSession) printWelcome(system app.Started, notes []string) {
+	devFile := system.DevFile
 	dir := system.Settings.General.Data
 	// Show the data directory as a relative path if it is below the working directory.
 	if wd, err := os.Getwd(); err == nil {

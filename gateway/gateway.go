@@ -47,16 +47,16 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
 		Name:       role,
-		Role:       config.Role{Name: role, Public: true},
+		Roles:      []config.Role{{Name: role, Public: true}},
 		CheckFiles: checkFiles,
 		Open:       open,
-		Doctor:     doctor,
 		Settings: config.Section{
 			Title:  "Gateway",
 			Struct: c,
 			About: "The role 'gateway' (gateway.Part), the only public entry point: docs/guides/gateway.md. " +
 				"'cqrsflow dev' runs it in front of the roles in its own process.",
 		},
+		CommandLine: program.CommandLineHooks{Doctor: doctor},
 	})
 }
 

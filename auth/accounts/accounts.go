@@ -55,11 +55,8 @@ func (c Config) Part() cqrsflow.Part {
 			About: "The role 'identity' (accounts.Part), where users log in: docs/guides/accounts.md. 'cqrsflow dev' " +
 				"creates the keys in its data directory and writes mails to its outbox.",
 		},
-		Role: config.Role{
-			Name:         role,
-			RequiredKeys: []string{"kafka.brokers", "postgres.url"},
-			Public:       true,
-			Signs:        true,
+		Roles: []config.Role{
+			{Name: role, RequiredKeys: []string{"kafka.brokers", "postgres.url"}, Public: true, Signs: true},
 		},
 		Check:      checkSettings,
 		CheckFiles: checkFiles,
@@ -75,35 +72,44 @@ func (c Config) Part() cqrsflow.Part {
 		},
 		Policies: []policy.Source{{Name: "identity.cedar", Text: policies}},
 		Routes:   routes,
-		Commands: func(prog *program.Program) []program.Command {
-			return []program.Command{
-				{
-					Name:    "user",
-					Group:   "Security",
-					Help:    "Manage users: create, import, list, lock, erase and restore them, and set their roles.",
-					Grammar: new(newUserCmd(prog)),
-				},
-				{
-					Name:    "login",
-					Group:   "Security",
-					Help:    "Log in, so that jobs, operations, consumer and projection act as your user.",
-					Grammar: &loginCmd{loginFlags: newLoginFlags()},
-				},
-				{
-					Name:    "logout",
-					Group:   "Security",
-					Help:    "End the session that login has begun.",
-					Grammar: &logoutCmd{newLoginFlags()},
-				},
-			}
+		Open:     open,
+		CommandLine: program.CommandLineHooks{
+			Commands:      subcommands,
+			ClientSecrets: map[string]string{keysSetting: keysFile},
+			Keys:          createKeys,
+			Doctor:        doctor,
 		},
-		AccountsBackup: &program.AccountsBackup{Save: saveAccounts, Verify: verifyAccounts, Restore: restoreAccounts},
-		DatabaseLost:   accountdb.MarkRestored,
-		ClientSecrets:  map[string]string{keysSetting: keysFile},
-		Keys:           createKeys,
-		Open:           open,
-		Doctor:         doctor,
+		Recovery: program.RecoveryHooks{
+			AccountsBackup: &program.AccountsBackup{
+				Save: saveAccounts, Verify: verifyAccounts, Restore: restoreAccounts,
+			},
+			DatabaseLost: accountdb.MarkRestored,
+		},
 	})
+}
+
+// subcommands implements program.CommandLineHooks.Commands.
+func subcommands(prog *program.Program) []program.Command {
+	return []program.Command{
+		{
+			Name:    "user",
+			Group:   "Security",
+			Help:    "Manage users: create, import, list, lock, erase and restore them, and set their roles.",
+			Grammar: new(newUserCmd(prog)),
+		},
+		{
+			Name:    "login",
+			Group:   "Security",
+			Help:    "Log in, so that jobs, operations, consumer and projection act as your user.",
+			Grammar: &loginCmd{loginFlags: newLoginFlags()},
+		},
+		{
+			Name:    "logout",
+			Group:   "Security",
+			Help:    "End the session that login has begun.",
+			Grammar: &logoutCmd{newLoginFlags()},
+		},
+	}
 }
 
 // createKeys creates the keys of the "identity" role in dir, and returns their paths. The argument id becomes the ID of

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
-// doctor implements program.Feature.Doctor. The checks run concurrently, so that a server that does not respond cannot
-// use up the time of the other check.
+// doctor implements program.CommandLineHooks.Doctor. The checks run concurrently, so that a server that does not
+// respond cannot use up the time of the other check.
 func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	var tables program.Diagnosis
 	var tablesErr error

@@ -29,8 +29,8 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
 		Name:       "oidc",
-		CheckFiles: preflight,
-		Preflight:  preflight,
+		CheckFiles: checkFiles,
+		Prepare:    prepare,
 		Open:       open,
 		Settings: config.Section{
 			Title:  "OpenID Connect",
@@ -41,9 +41,13 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
-func preflight(_ *program.Program, settings *config.Settings) error {
+func checkFiles(_ *program.Program, settings *config.Settings) error {
 	_, err := newVerifier(settings)
 	return err
+}
+
+func prepare(prog *program.Program, host *process.Host) (program.StartServers, error) {
+	return nil, checkFiles(prog, host.Settings)
 }
 
 func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {

@@ -41,15 +41,15 @@ func (c Config) Part(indexes ...Index) cqrsflow.Part {
 		Name:       "elasticsearch",
 		Consumers:  consumersOf,
 		CheckFiles: checkFiles,
-		Preflight:  preflight,
+		Prepare:    prepare,
 		Open:       open,
-		Doctor:     doctor,
-		Reset:      reset,
 		Settings: config.Section{
 			Title:  "Elasticsearch",
 			About:  "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for search and custom indexes.",
 			Struct: c,
 		},
+		CommandLine: program.CommandLineHooks{Doctor: doctor},
+		Embedded:    program.EmbeddedHooks{Reset: reset},
 	})
 	return program.WithEntry(feature, domain)
 }

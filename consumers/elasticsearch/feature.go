@@ -111,19 +111,19 @@ func (s searcher) DeleteAll(ctx context.Context) error {
 	return err
 }
 
-// preflight checks the settings of the client, if the process fills or searches the indexes.
-func preflight(_ *program.Program, settings *config.Settings) error {
-	if !isConfigured(settings) || !process.HasRole(settings, config.RoleProject, config.RoleAPI) {
-		return nil
+// prepare checks the settings of the client, if the process fills or searches the indexes.
+func prepare(_ *program.Program, host *process.Host) (program.StartServers, error) {
+	if !isConfigured(host.Settings) || !process.HasRole(host.Settings, config.RoleProject, config.RoleAPI) {
+		return nil, nil
 	}
 
-	client, err := connect(settings)
+	client, err := connect(host.Settings)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	client.Close()
-	return nil
+	return nil, nil
 }
 
 // open creates the client, if Elasticsearch is configured and the process fills or searches the indexes.
@@ -267,7 +267,7 @@ func describeAbandoned(ctx context.Context, settings *config.Settings, client *e
 	return notes
 }
 
-// reset implements program.Feature.Reset.
+// reset implements program.EmbeddedHooks.Reset.
 func reset(ctx context.Context, settings *config.Settings) error {
 	if !isConfigured(settings) {
 		return nil

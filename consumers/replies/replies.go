@@ -44,12 +44,12 @@ func (c Config) Part() cqrsflow.Part {
 		Consumers: consumersOf,
 		Check:     check,
 		Open:      open,
-		Doctor:    doctor,
 		Settings: config.Section{
 			Title:  "Replies",
 			About:  "The outcomes for services that publish commands to Kafka (replies.Part).",
 			Struct: c,
 		},
+		CommandLine: program.CommandLineHooks{Doctor: doctor},
 	})
 }
 

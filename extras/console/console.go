@@ -46,13 +46,15 @@ func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
 		Name:   "console",
 		Routes: routes,
-		Keys:   func(dir, id string) ([]string, error) { return program.MakeKey(dir, keysFile, id) },
 		Open:   open,
 		Settings: config.Section{
 			Title:  "Console",
 			Struct: c,
 			About: "The web console at /console (console.Part), in the role 'gateway' or, in an application without " +
 				"one, 'api': docs/guides/console.md.",
+		},
+		CommandLine: program.CommandLineHooks{
+			Keys: func(dir, id string) ([]string, error) { return program.MakeKey(dir, keysFile, id) },
 		},
 	})
 }

@@ -49,16 +49,15 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function Part, but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name:            "embedded",
-		Servers:         prepare,
-		Open:            open,
-		Offline:         startOfflineKafka,
-		OfflinePostgres: startOfflinePostgres,
+		Name:    "embedded",
+		Prepare: prepare,
+		Open:    open,
 		Settings: config.Section{
 			Title:  "Embedded servers",
 			About:  "Kafka and PostgreSQL inside the process (embedded.Part), as in 'cqrsflow dev'.",
 			Struct: c,
 		},
+		Embedded: program.EmbeddedHooks{StartKafka: startOfflineKafka, StartPostgres: startOfflinePostgres},
 	})
 }
 
@@ -69,7 +68,7 @@ type servers struct {
 	kafkaListener net.Listener
 }
 
-// prepare implements program.Feature.Servers.
+// prepare implements program.Feature.Prepare.
 func prepare(prog *program.Program, host *process.Host) (program.StartServers, error) {
 	if host.Embedding == nil {
 		return nil, nil
@@ -236,11 +235,11 @@ func (s *servers) resetFeatures(ctx context.Context, prog *program.Program) erro
 	}()
 
 	for _, feature := range prog.Features {
-		if feature.Reset == nil {
+		if feature.Embedded.Reset == nil {
 			continue
 		}
 
-		if err := feature.Reset(ctx, s.Settings); err != nil {
+		if err := feature.Embedded.Reset(ctx, s.Settings); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,7 @@ type personalDataCmd struct {
 	ImportKeys  importKeysCmd  `cmd:"" help:"Add the keys of a backup's key file that PostgreSQL lacks. Erased keys stay erased."`
 }
 
-// subcommands implements program.Feature.Commands.
+// subcommands implements program.CommandLineHooks.Commands.
 func subcommands(prog *program.Program) []program.Command {
 	return []program.Command{{
 		Name:  "personal-data",

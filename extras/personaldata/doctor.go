@@ -19,7 +19,7 @@ import (
 // that was restored, or that has failed over to a lagging standby, lacks the most recent keys.
 const recentOffsets = 1000
 
-// doctor implements program.Feature.Doctor.
+// doctor implements program.CommandLineHooks.Doctor.
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	// The general checks report missing settings.
 	isConfigured := settings.Has("postgres.url") && settings.Has(keystore.KeysSetting)

@@ -604,7 +604,7 @@ func runPersonalData(ctx context.Context, t *testing.T, parts []cqrsflow.Part, a
 	t.Helper()
 	prog, err := program.New(append(parts, personaldata.Part())...)
 	require.NoError(t, err)
-	parser, err := kong.New(prog.Feature("personaldata").Commands(prog)[0].Grammar)
+	parser, err := kong.New(prog.Feature("personaldata").CommandLine.Commands(prog)[0].Grammar)
 	require.NoError(t, err)
 	parsed, err := parser.Parse(strings.Fields(args))
 	require.NoError(t, err)

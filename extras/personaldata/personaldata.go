@@ -58,26 +58,30 @@ func (c Config) Part() cqrsflow.Part {
 			About: "Encryption and erasure of personal data (personaldata.Part): docs/guides/personal-data.md. " +
 				"'cqrsflow dev' creates the key in its data directory.",
 		},
-		Check:  checkSettings,
-		Keys:   func(dir, id string) ([]string, error) { return program.MakeKey(dir, keysFile, id) },
-		Cipher: openCipher,
-		Open:   open,
-
+		Check:     checkSettings,
+		Open:      open,
 		Consumers: consumers,
 		Routes:    routes,
-		Commands:  subcommands,
-
-		Doctor:    doctor,
-		KeyBackup: &program.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
-		Recovered: keybackup.Recovered,
-		ResetAggregates: func(ctx context.Context, settings *config.Settings, types []string) error {
-			return keystore.DeleteAggregates(ctx, settings.Postgres.Database(), namesOf(settings), types)
+		Roles: []config.Role{
+			{Name: config.RoleCommand, RequiredKeys: []string{"postgres.url"}},
+			{Name: config.RoleReact, RequiredKeys: []string{"postgres.url"}},
 		},
-		RequiredKeys: map[string][]string{
-			config.RoleCommand: {"postgres.url"},
-			config.RoleReact:   {"postgres.url"},
+		CommandLine: program.CommandLineHooks{
+			Keys:          func(dir, id string) ([]string, error) { return program.MakeKey(dir, keysFile, id) },
+			Commands:      subcommands,
+			Doctor:        doctor,
+			ClientSecrets: map[string]string{keystore.KeysSetting: keysFile},
 		},
-		ClientSecrets: map[string]string{keystore.KeysSetting: keysFile},
+		Vault: program.VaultHooks{
+			Cipher:    openCipher,
+			KeyBackup: &program.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
+		},
+		Recovery: program.RecoveryHooks{Recovered: keybackup.Recovered},
+		Embedded: program.EmbeddedHooks{
+			ResetAggregates: func(ctx context.Context, settings *config.Settings, types []string) error {
+				return keystore.DeleteAggregates(ctx, settings.Postgres.Database(), namesOf(settings), types)
+			},
+		},
 	})
 }
 
@@ -113,7 +117,7 @@ func openStore(settings *config.Settings) (*keystore.Store, error) {
 	})
 }
 
-// openCipher implements program.Feature.Cipher.
+// openCipher implements program.VaultHooks.Cipher.
 func openCipher(settings *config.Settings) (personal.Cipher, func(), error) {
 	store, err := openStore(settings)
 	if err != nil {

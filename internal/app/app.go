@@ -36,8 +36,8 @@ type Options struct {
 	// Tracer and Metrics may be nil.
 	Tracer  trace.Tracer
 	Metrics prometheus.Registerer
-	// Started runs in a separate goroutine after the process has started. It must call System.Finish. It may be nil.
-	Started func(context.Context, *System) error
+	// Started runs in a separate goroutine after the process has started. It must call Started.Finish. It may be nil.
+	Started func(context.Context, Started) error
 	// Restore runs after the embedded servers have started and their addresses are in the settings, but before the
 	// topics are created. It may be nil.
 	Restore func(context.Context) error
@@ -57,14 +57,16 @@ type App struct {
 // run is the progress of App.Run.
 type run struct {
 	hasBegun atomic.Bool
-	// system is the result of the start. Read it through App.await.
-	system atomic.Pointer[System]
-	// started is closed when the system is set. ended is closed when Run returns.
+	// system is the result of the start. It stays nil on the command line, where no process runs.
+	system atomic.Pointer[system]
+	// stages must be read through App.await.
+	stages *stages
+	// started is closed when the stages are set. ended is closed when Run returns.
 	started, ended chan struct{}
 }
 
-func (r *run) setStarted(system *System) {
-	r.system.Store(system)
+func (r *run) setStarted(stages *stages) {
+	r.stages = stages
 	close(r.started)
 }
 
@@ -107,7 +109,8 @@ func (a *App) Run(ctx context.Context) error {
 	group := lifecycle.New(lifecycle.Config{Logger: a.options.Logger})
 	system, err := a.start(ctx, group)
 	if err == nil {
-		a.run.setStarted(system)
+		a.run.system.Store(system)
+		a.run.setStarted(system.stages)
 		group.Task(lifecycle.Intake, "after the start", func(ctx context.Context) error {
 			return a.afterStart(ctx, system)
 		})
@@ -134,16 +137,18 @@ func stopNow(group *lifecycle.Group) error {
 }
 
 // afterStart runs Options.Started or, if that is nil, the last steps of the features.
-func (a *App) afterStart(ctx context.Context, system *System) error {
+func (a *App) afterStart(ctx context.Context, system *system) error {
 	if a.options.Started != nil {
-		return a.options.Started(ctx, system)
+		return a.options.Started(ctx, Started{
+			Services: system.Services, DevFile: system.devFile(), Backends: system.backends, Finish: system.finish,
+		})
 	}
 
 	if len(system.finishers) == 0 {
 		return nil
 	}
 
-	_, err := system.Finish(ctx, func(int64, int64) {})
+	_, err := system.finish(ctx, func(int64, int64) {})
 	return err
 }
 
@@ -165,8 +170,8 @@ func (a *App) AwaitStart(ctx context.Context) error {
 	return err
 }
 
-// await is like AwaitStart, and returns the running system.
-func (a *App) await(ctx context.Context) (*System, error) {
+// await is like AwaitStart, and returns the stages.
+func (a *App) await(ctx context.Context) (*stages, error) {
 	// Both channels may be closed, and select then picks either one. So the second select checks ended again.
 	select {
 	case <-a.run.started:
@@ -179,14 +184,28 @@ func (a *App) await(ctx context.Context) (*System, error) {
 	case <-a.run.ended:
 		return nil, fmt.Errorf("%w: cqrsflow has stopped", event.ErrUnavailable)
 	default:
-		return a.run.system.Load(), nil
+		return a.run.stages, nil
 	}
+}
+
+// awaitSystem is like await, for calls that the command line cannot serve.
+func (a *App) awaitSystem(ctx context.Context) (*system, error) {
+	if err := a.AwaitStart(ctx); err != nil {
+		return nil, err
+	}
+
+	system := a.run.system.Load()
+	if system == nil {
+		return nil, fmt.Errorf("%w: this call needs a running process, not the command line", event.ErrConfig)
+	}
+
+	return system, nil
 }
 
 // Ready waits until the process is ready. Its errors are those of AwaitStart.
 func (a *App) Ready(ctx context.Context) error {
 	for {
-		system, err := a.await(ctx)
+		system, err := a.awaitSystem(ctx)
 		if err != nil {
 			return err
 		}

@@ -36,9 +36,9 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producer
 	a := newApp(cfg.Program, cfg.Settings, Options{Logger: cfg.Logger})
 	group := lifecycle.New(lifecycle.Config{Logger: slog.New(slog.DiscardHandler)})
 	host := &process.Host{Settings: cfg.Settings, Log: cfg.Logger, Group: group}
-	env := &process.Env{Host: host, Authorization: process.Authorization{CommandKeys: cfg.Keys}}
 
-	senders := a.newSenders(env, func(context.Context) (*producerserver.Publisher, error) { return cfg.Publisher, nil })
+	publisher := func(context.Context) (*producerserver.Publisher, error) { return cfg.Publisher, nil }
+	senders := a.newSenders(host, cfg.Keys, publisher)
 	database := sync.OnceValues(func() (pg.DB, error) { return connectDatabase(ctx, host) })
 	queries := sync.OnceValues(func() (*queryserver.Service, error) {
 		pool, err := database()
@@ -48,10 +48,12 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producer
 
 		cipher, release := cfg.Program.OpenCipherIfConfigured(cfg.Settings)
 		group.Defer("keys of personal data", release)
-		return queryserver.New(group, a.queryConfig(env, pool, cipher))
+		return queryserver.New(group, a.queryConfig(pool, cipher))
 	})
-	a.run.setStarted(&System{
-		Services:   &program.Services{Env: env, Program: cfg.Program, App: a, Senders: senders, Queries: queries},
+	a.run.setStarted(&stages{
+		program:    cfg.Program,
+		senders:    senders,
+		queries:    queries,
 		database:   database,
 		customPool: lazyCustomPool(host),
 	})

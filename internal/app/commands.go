@@ -35,20 +35,20 @@ func (a *App) Do(
 		return wire.Outcome{}, err
 	}
 
-	system, err := a.addressCommand(ctx, &command, aggregate)
+	stages, err := a.addressCommand(ctx, &command, aggregate)
 	if err != nil {
 		return wire.Outcome{}, err
 	}
 
-	sender := system.Senders.For(principal.FromContext(ctx))
+	sender := stages.senders.For(principal.FromContext(ctx))
 	outcome, err := sender.Do(ctx, command, aggregate, contentType, body)
 	if !command.AllStates {
 		outcome = outcome.WithoutOtherStates(func(stream event.Address) bool {
-			return system.mayReadInEveryState(ctx, stream)
+			return stages.mayReadInEveryState(ctx, stream)
 		})
 	}
 
-	return system.redact(ctx, outcome), err
+	return stages.redact(ctx, outcome), err
 }
 
 // Await implements transport.Transport, like Do. It skips streams that the principal may not read. The error wraps
@@ -71,33 +71,33 @@ func (a *App) Await(
 		}
 	}
 
-	system, err := a.addressCommand(ctx, &command, aggregate)
+	stages, err := a.addressCommand(ctx, &command, aggregate)
 	if err != nil {
 		return first, last, err
 	}
 
-	if pool, err := system.database(); err == nil {
-		history := readstore.NewHistory(pool, system.Vault, a.program.Types...)
+	if pool, err := stages.database(); err == nil {
+		history := readstore.NewHistory(pool, stages.cipher, a.program.Types...)
 		until.History = history.Followed
 	}
 
 	until.Types = a.program.Types
 	until.Visible = func(ctx context.Context, outcome wire.Outcome) bool {
-		return outcome.Kind != event.Accepted || system.maySee(ctx, outcome, actionRead)
+		return outcome.Kind != event.Accepted || stages.maySee(ctx, outcome, actionRead)
 	}
-	sender := system.Senders.For(principal.FromContext(ctx))
+	sender := stages.senders.For(principal.FromContext(ctx))
 	first, last, err = sender.Await(ctx, command, aggregate, contentType, body, until)
 	lastRefused := last.Kind > event.Accepted
-	if lastRefused && !system.maySee(ctx, last, actionRead) {
+	if lastRefused && !stages.maySee(ctx, last, actionRead) {
 		last = wire.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was rejected"}
 	}
 
-	return system.redact(ctx, first), system.redact(ctx, last), err
+	return stages.redact(ctx, first), stages.redact(ctx, last), err
 }
 
 // addressCommand sets the address of a command for the caller in ctx, and waits until the App has started. It
 // refuses the command if its outcome would arrive too late.
-func (a *App) addressCommand(ctx context.Context, command *wire.Command, aggregate string) (*System, error) {
+func (a *App) addressCommand(ctx context.Context, command *wire.Command, aggregate string) (*stages, error) {
 	if preparer.IsRunning(ctx) {
 		return nil, preparer.ErrSend
 	}
@@ -120,16 +120,16 @@ func (a *App) addressCommand(ctx context.Context, command *wire.Command, aggrega
 	command.SourceTime = personal.SourceTime(ctx)
 	continueTrace(ctx, command)
 
-	system, err := a.await(ctx)
+	stages, err := a.await(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%w: cqrsflow is not running: %w", event.ErrUnavailable, err)
 	}
 
 	if causation.FromContext(ctx) != nil { // A subscriber would only have to send the command again.
-		return system, nil
+		return stages, nil
 	}
 
-	return system, system.Senders.For(principal.FromContext(ctx)).CheckBacklog(ctx, command)
+	return stages, stages.senders.For(principal.FromContext(ctx)).CheckBacklog(ctx, command)
 }
 
 // Partitions implements transport.Transport.

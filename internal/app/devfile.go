@@ -4,16 +4,15 @@ import (
 	"os"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 )
 
-// DevFile returns the addresses and secrets that the command line needs to use a Local process and its servers.
-func (s *System) DevFile() datadir.DevFile {
+// devFile returns the addresses and secrets that the command line needs to use a Local process and its servers.
+func (s *system) devFile() datadir.DevFile {
 	settings := s.Settings
 	secrets := map[string]string{}
 	for _, feature := range s.Program.Features {
-		for key := range feature.ClientSecrets {
+		for key := range feature.CommandLine.ClientSecrets {
 			secrets[key] = settings.Text(key)
 		}
 	}
@@ -34,17 +33,13 @@ func (s *System) DevFile() datadir.DevFile {
 
 // writeDevFile writes the DevFile to the data directory. The file is removed after the roles have stopped. It
 // also keeps that file, the secrets and the data of the process out of Git.
-func (s *System) writeDevFile() error {
+func (s *system) writeDevFile() error {
 	dir := s.Settings.General.Data
-	private := []string{
-		datadir.DevFileName, datadir.Secrets, datadir.Outbox, datadir.Kafka, datadir.Postgres,
-		datadir.Stores,
-	}
-	if err := safefile.GitIgnore(dir, private...); err != nil {
+	if err := datadir.GitIgnore(dir); err != nil {
 		return err
 	}
 
-	if err := datadir.WriteDevFile(dir, s.DevFile()); err != nil {
+	if err := datadir.WriteDevFile(dir, s.devFile()); err != nil {
 		return err
 	}
 

@@ -15,7 +15,7 @@ import (
 )
 
 // redact removes from an outcome the data that the principal in ctx may not see, as the HTTP API does.
-func (s *System) redact(ctx context.Context, full wire.Outcome) wire.Outcome {
+func (s *stages) redact(ctx context.Context, full wire.Outcome) wire.Outcome {
 	historyHidden := func(ref event.Ref) bool {
 		return !s.maySee(ctx, full.ForStream(full.AddressOf(ref)), actionHistory)
 	}
@@ -53,24 +53,24 @@ const (
 )
 
 // scopeOf returns the streams of an aggregate type on which the principal in ctx may perform the action.
-func (s *System) scopeOf(ctx context.Context, aggregateType *aggregates.Type, action string) policy.Scope {
-	if s.Policies == nil {
+func (s *stages) scopeOf(ctx context.Context, aggregateType *aggregates.Type, action string) policy.Scope {
+	if s.policies == nil {
 		return policy.All()
 	}
 
 	caller := aggregateType.Caller(principal.FromContext(ctx))
-	return s.Policies.Scope(caller, aggregateType.Plural+"."+action)
+	return s.policies.Scope(caller, aggregateType.Plural+"."+action)
 }
 
 // mayReadInEveryState reports whether the principal in ctx may read a stream regardless of its state.
-func (s *System) mayReadInEveryState(ctx context.Context, stream event.Address) bool {
-	aggregateType, known := s.Program.Lookup(stream.Aggregate)
+func (s *stages) mayReadInEveryState(ctx context.Context, stream event.Address) bool {
+	aggregateType, known := s.program.Lookup(stream.Aggregate)
 	return known && s.scopeOf(ctx, aggregateType, actionRead).ContainsInEveryState(aggregateType, stream.Stream)
 }
 
 // maySee reports whether the principal in ctx may perform the action on the stream of an outcome.
-func (s *System) maySee(ctx context.Context, outcome wire.Outcome, action string) bool {
-	aggregateType, known := s.Program.Lookup(outcome.Aggregate)
+func (s *stages) maySee(ctx context.Context, outcome wire.Outcome, action string) bool {
+	aggregateType, known := s.program.Lookup(outcome.Aggregate)
 	if !known {
 		return false
 	}
@@ -93,7 +93,7 @@ func (s *System) maySee(ctx context.Context, outcome wire.Outcome, action string
 }
 
 // latestState returns a state of an outcome's stream that is at least as new as the outcome.
-func (s *System) latestState(ctx context.Context, aggregateType *aggregates.Type, outcome wire.Outcome) (any, error) {
+func (s *stages) latestState(ctx context.Context, aggregateType *aggregates.Type, outcome wire.Outcome) (any, error) {
 	if outcome.State != nil {
 		return aggregateType.Codec.DecodeState(outcome.State)
 	}
@@ -107,7 +107,7 @@ func (s *System) latestState(ctx context.Context, aggregateType *aggregates.Type
 		return nil, err
 	}
 
-	history := readstore.NewHistory(pool, s.Vault, aggregateType)
+	history := readstore.NewHistory(pool, s.cipher, aggregateType)
 	stream := reads.Stream{Type: aggregateType, ID: outcome.Stream}
 	return queryserver.LatestState(ctx, history, stream, outcome.Version)
 }

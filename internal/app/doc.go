@@ -4,13 +4,12 @@
 //
 // The assembly imports no feature. Package program defines what a feature gets, and what it can return.
 //
-// Five types describe an application, from its source code to the running process:
+// Four types describe an application, from its source code to the running process:
 //
 //   - A program.Program is what the application consists of. It starts nothing.
 //   - An [App] is a program with its settings, which can be run.
 //   - A process.Env is what the roles of the running process share. Its Host is the part that needs no server.
 //   - The program.Services are an Env with the three running stages, as features get them.
-//   - A [System] is the result of the start: the Services, and the handler of the public port.
 //
 // [App] is also the entrance for calls from the application's own code, such as commands (commands.go).
 package app

@@ -10,7 +10,6 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -19,29 +18,17 @@ import (
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
-// preflight returns the mistakes that the features find without a server.
-func preflight(prog *program.Program, settings *config.Settings) (err error) {
-	for _, feature := range prog.Features {
-		if feature.Preflight != nil {
-			err = errors.Join(err, feature.Preflight(prog, settings))
-		}
-	}
-
-	return err
-}
-
 // servers start the servers that features provide.
 type servers []program.StartServers
 
-// prepareServers lets the features open the ports of their servers. It continues after an error, and returns all
-// errors.
-func prepareServers(prog *program.Program, host *process.Host) (all servers, err error) {
+// prepareFeatures calls Feature.Prepare. It continues after an error, and returns all errors.
+func prepareFeatures(prog *program.Program, host *process.Host) (all servers, err error) {
 	for _, feature := range prog.Features {
-		if feature.Servers == nil {
+		if feature.Prepare == nil {
 			continue
 		}
 
-		start, featureErr := feature.Servers(prog, host)
+		start, featureErr := feature.Prepare(prog, host)
 		err = errors.Join(err, featureErr)
 		if start != nil {
 			all = append(all, start)

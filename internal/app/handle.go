@@ -2,9 +2,7 @@ package app
 
 import (
 	"context"
-	"fmt"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
@@ -16,17 +14,14 @@ func Of(public hidden.Holder[*App]) *App { return hidden.Get(public) }
 // Enter begins a call from the application's code to a feature. Like Reads, it waits until the App has started, and
 // returns a context with the caller. The process has the role "api" or "project".
 func (a *App) Enter(ctx context.Context) (*program.Services, context.Context, error) {
-	system, ctx, err := a.beginRead(ctx)
+	_, ctx, err := a.Reads(ctx)
 	if err != nil {
 		return nil, ctx, err
 	}
 
-	if _, err := system.Queries(); err != nil {
+	system, err := a.awaitSystem(ctx)
+	if err != nil {
 		return nil, ctx, err
-	}
-
-	if system.Consumers == nil { // see AsCommandLine
-		return nil, ctx, fmt.Errorf("%w: this call needs a running process, not the command line", event.ErrConfig)
 	}
 
 	return system.Services, ctx, nil
@@ -40,14 +35,18 @@ func SchemaRegistryOf(ctx context.Context) (*serde.Client, error) {
 		return nil, nil
 	}
 
-	if system := a.run.system.Load(); system != nil { // A handler may decode a record after its context has ended.
+	// Wait only for an App that has not started, because a handler may decode a record after its context has ended.
+	select {
+	case <-a.run.started:
+	default:
+		if err := a.AwaitStart(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	if system := a.run.system.Load(); system != nil {
 		return system.schemaRegistry, nil
 	}
 
-	system, err := a.await(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	return system.schemaRegistry, nil
+	return nil, nil
 }

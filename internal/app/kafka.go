@@ -32,7 +32,7 @@ func kafkaOptions(host *process.Host, self deadmembers.Process, members *deadmem
 
 	// Many components append to these options. Clip removes the spare capacity, so that each append makes a copy.
 	return slices.Clip(slices.Concat(
-		[]kgo.Opt{kgo.WithLogger(&kafkaLog{log: host.Log})},
+		[]kgo.Opt{kafkaclient.WithLogger(host.Log)},
 		options,
 		[]kgo.Opt{kgo.ClientID(self.ClientID()), kgo.WithHooks(members)},
 	)), nil

@@ -42,8 +42,9 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 		return err
 	}
 
-	ports, err := openPorts(host)
-	if err := errors.Join(err, preflight(a.program, host.Settings)); err != nil {
+	ports, portsErr := openPorts(host)
+	_, featuresErr := prepareFeatures(a.program, host) // There are no servers to start without an Embedding.
+	if err := errors.Join(portsErr, featuresErr); err != nil {
 		return err
 	}
 

@@ -16,12 +16,12 @@ import (
 // creates the pool. It is separate from the store's pool, so that code that holds connections cannot stop queries or
 // projections.
 func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
-	system, err := a.await(ctx)
+	stages, err := a.await(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	return system.customPool()
+	return stages.customPool()
 }
 
 // lazyCustomPool returns a function that calls openCustomPool once.

@@ -48,7 +48,8 @@ func (a *App) lazyQueries(
 			return nil, err
 		}
 
-		cfg := a.queryConfig(env, pool, features.vault)
+		cfg := a.queryConfig(pool, features.vault)
+		cfg.Policies = env.Policies
 		cfg.Models = slices.Concat(features.models, cfg.Models)
 		cfg.Searcher = searcher
 		if env.Has(config.RoleAPI) {
@@ -65,8 +66,9 @@ func (a *App) lazyQueries(
 	})
 }
 
-// queryConfig returns the configuration of the query service, without the additions of features and of the role "api".
-func (a *App) queryConfig(env *process.Env, pool pg.DB, cipher personal.Cipher) queryserver.Config {
+// queryConfig returns the configuration of the query service, without policies, and without the additions of features
+// and of the role "api".
+func (a *App) queryConfig(pool pg.DB, cipher personal.Cipher) queryserver.Config {
 	return queryserver.Config{
 		Aggregates: a.program.Open(),
 		Lists:      a.program.Lists,
@@ -74,33 +76,32 @@ func (a *App) queryConfig(env *process.Env, pool pg.DB, cipher personal.Cipher) 
 		Indexes:    a.program.IndexModels(),
 		Queries:    a.program.Queries,
 		Pool:       pool,
-		Direct:     env.Settings.Postgres.Direct(),
+		Direct:     a.settings.Postgres.Direct(),
 		Cipher:     cipher,
-		Policies:   env.Policies,
-		Logger:     env.Log,
+		Logger:     a.options.Logger,
 	}
 }
 
 // Reads returns the service that runs queries from Go, and the context for those queries. That context always has a
 // principal. Reads waits until the App has started.
 func (a *App) Reads(ctx context.Context) (*queryserver.Service, context.Context, error) {
-	system, ctx, err := a.beginRead(ctx)
+	stages, ctx, err := a.beginRead(ctx)
 	if err != nil {
 		return nil, ctx, err
 	}
 
-	service, err := system.Queries()
+	service, err := stages.queries()
 	return service, ctx, err
 }
 
 // beginRead checks the caller of a read, and waits until the App has started.
-func (a *App) beginRead(ctx context.Context) (*System, context.Context, error) {
+func (a *App) beginRead(ctx context.Context) (*stages, context.Context, error) {
 	ctx, err := a.withCaller(ctx)
 	if err != nil {
 		return nil, ctx, err
 	}
 
-	system, err := a.await(ctx)
+	stages, err := a.await(ctx)
 	if err != nil {
 		return nil, ctx, err
 	}
@@ -109,18 +110,18 @@ func (a *App) beginRead(ctx context.Context) (*System, context.Context, error) {
 		return nil, ctx, errNoTenants
 	}
 
-	return system, ctx, nil
+	return stages, ctx, nil
 }
 
 // Tenants returns the tenants that have rows in the list of an aggregate type. The principal in ctx must be a service
 // that may choose its tenant, and may read all rows.
 func (a *App) Tenants(ctx context.Context, aggregate string) (_ []string, err error) {
-	system, ctx, err := a.beginRead(ctx)
+	stages, ctx, err := a.beginRead(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	service, err := system.Queries()
+	service, err := stages.queries()
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +137,7 @@ func (a *App) Tenants(ctx context.Context, aggregate string) (_ []string, err er
 		return nil, &reads.DeniedError{Detail: "You may not see this."}
 	}
 
-	pool, err := system.database()
+	pool, err := stages.database()
 	if err != nil {
 		return nil, err
 	}

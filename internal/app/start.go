@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
@@ -19,7 +21,7 @@ import (
 // earlier ones. From step 3 on, a constructor is called again while a server is unavailable.
 //
 // The caller must wait for the group, even after an error.
-func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error) {
+func (a *App) start(ctx context.Context, group *lifecycle.Group) (*system, error) {
 	prog := a.program
 
 	// 1. The ports and the embedded servers. All ports come first, so that the user learns at once about all that are
@@ -30,8 +32,8 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	}
 
 	ports, portsErr := openPorts(host)
-	servers, serversErr := prepareServers(prog, host)
-	if err := errors.Join(portsErr, serversErr, preflight(prog, host.Settings)); err != nil {
+	servers, featuresErr := prepareFeatures(prog, host)
+	if err := errors.Join(portsErr, featuresErr); err != nil {
 		return nil, err
 	}
 
@@ -130,7 +132,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 		Env:        env,
 		Program:    prog,
 		App:        a,
-		Senders:    a.newSenders(env, publisher),
+		Senders:    a.newSenders(host, env.CommandKeys, publisher),
 		Consumers:  groups,
 		Effects:    prog.Effects(verified.personalStores...),
 		Queries:    queries,
@@ -163,15 +165,22 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	forOperators := consumerserver.HTTPConfig{Admin: groups.Admin, Monitor: groups.Monitor, Aggregates: prog.Open()}
 	consumerserver.MountOnOperationsPort(env.Ops, forOperators, env.Log)
 
-	system := &System{
-		Services:       services,
-		Backends:       handlersOf(backends),
+	system := &system{
+		Services: services,
+		stages: &stages{
+			program:    prog,
+			senders:    services.Senders,
+			queries:    queries,
+			policies:   env.Policies,
+			cipher:     features.vault,
+			database:   database,
+			customPool: lazyCustomPool(host),
+		},
+		backends:       handlersOf(backends),
 		handler:        handler,
 		opsURL:         baseURL(ports.ops.Addr().String()),
 		notes:          slices.Concat(serverNotes, features.notes, connectNotes),
 		finishers:      served.finishers,
-		database:       database,
-		customPool:     lazyCustomPool(host),
 		schemaRegistry: features.schemaRegistry,
 	}
 	return system, system.serve(ports)
@@ -210,18 +219,20 @@ func startProcessor(ctx context.Context, env *process.Env, role producerserver.C
 }
 
 // newSenders returns the senders that prepare and sign commands for a publisher.
-func (a *App) newSenders(env *process.Env, publisher producerserver.PublisherFunc) producerserver.Senders {
-	commandPreparer := preparer.New(a.program.Prepares, a.newContext, env.Log)
-	commandPreparer.ExplainsFailures = env.ExplainsFailures()
+func (a *App) newSenders(
+	host *process.Host, keys *signature.Keyring, publisher producerserver.PublisherFunc,
+) producerserver.Senders {
+	commandPreparer := preparer.New(a.program.Prepares, a.newContext, host.Log)
+	commandPreparer.ExplainsFailures = host.ExplainsFailures()
 	return producerserver.Senders{
 		Publisher: publisher,
 		Preparer:  commandPreparer,
-		Signer:    env.Signer,
+		Signer:    func(as principal.Principal) *signature.Signer { return host.SignerWith(keys, as) },
 	}
 }
 
 // serve serves the public port, and reports that the process has started.
-func (s *System) serve(ports *ports) error {
+func (s *system) serve(ports *ports) error {
 	attrs := []any{"roles", strings.Join(s.Settings.Roles.Roles, ",")}
 	if ports.public != nil { // Otherwise the application serves the handler, or no role is public.
 		if err := ports.servePublic(s.Host, s.handler); err != nil {

@@ -24,7 +24,6 @@ func (s *system) forFeatures() program.BackupSystem {
 		Program:  s.Program,
 		Settings: s.Settings,
 		Client:   s.client,
-		Log:      s.Logger,
 		Local:    s.Local,
 	}
 }
@@ -34,8 +33,8 @@ func (s *system) forFeatures() program.BackupSystem {
 // increments.
 func (s System) checkStateCanBeSaved() error {
 	for _, feature := range s.Program.Features {
-		if feature.Backup != nil {
-			return s.requirePostgres(feature.Backup.Description)
+		if feature.Recovery.Backup != nil {
+			return s.requirePostgres(feature.Recovery.Backup.Description)
 		}
 	}
 
@@ -60,13 +59,13 @@ func (s System) requirePostgres(subject string) error {
 func (t *incrementWriter) saveFeatures(ctx context.Context) error {
 	t.Features = map[string]file{}
 	for _, feature := range t.Program.Features {
-		if feature.Backup == nil {
+		if feature.Recovery.Backup == nil {
 			continue
 		}
 
 		saved, err := t.saveFeature(ctx, feature)
 		if err != nil {
-			return fmt.Errorf("save %s: %w", feature.Backup.Description, err)
+			return fmt.Errorf("save %s: %w", feature.Recovery.Backup.Description, err)
 		}
 
 		t.Features[feature.Name] = saved
@@ -81,7 +80,7 @@ func (t *incrementWriter) saveFeature(ctx context.Context, feature *program.Feat
 		return file{}, err
 	}
 
-	saveErr := feature.Backup.Save(ctx, t.forFeatures(), func(value any) error {
+	saveErr := feature.Recovery.Backup.Save(ctx, t.forFeatures(), func(value any) error {
 		out.Lines++
 		return out.json.Encode(value)
 	})
@@ -101,8 +100,8 @@ func (r *Restorer) savedStates() map[string]file {
 // checkFeatures returns an error if the source has the state of a feature, but the settings do not say where to put it.
 func (r *Restorer) checkFeatures() error {
 	for _, feature := range r.Program.Features {
-		if _, saved := r.savedStates()[feature.Name]; saved && feature.Backup != nil {
-			return r.Settings.RequireKeys("a restore of "+feature.Backup.Description, "postgres.url")
+		if _, saved := r.savedStates()[feature.Name]; saved && feature.Recovery.Backup != nil {
+			return r.Settings.RequireKeys("a restore of "+feature.Recovery.Backup.Description, "postgres.url")
 		}
 	}
 
@@ -114,26 +113,26 @@ func (r *Restorer) restoreFeatures(ctx context.Context) error {
 	target := r.forFeatures()
 	target.WithoutTenants = r.WithoutTenants
 	for _, feature := range r.Program.Features {
-		if feature.Backup == nil {
+		if feature.Recovery.Backup == nil {
 			continue
 		}
 
 		if !r.Settings.Has("postgres.url") {
 			r.Notes = append(r.Notes, fmt.Sprintf("Warning: without the setting postgres.url, the restore cannot "+
-				"remove %s that a former system may have left in PostgreSQL.", feature.Backup.Description))
+				"remove %s that a former system may have left in PostgreSQL.", feature.Recovery.Backup.Description))
 			continue
 		}
 
-		notes, err := feature.Backup.Restore(ctx, target, r.savedValues(feature.Name))
+		notes, err := feature.Recovery.Backup.Restore(ctx, target, r.savedValues(feature.Name))
 		if err != nil {
-			return fmt.Errorf("restore %s: %w", feature.Backup.Description, err)
+			return fmt.Errorf("restore %s: %w", feature.Recovery.Backup.Description, err)
 		}
 
 		r.Notes = append(r.Notes, notes...)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(r.savedStates())) {
-		if feature := r.Program.Feature(name); feature == nil || feature.Backup == nil {
+		if feature := r.Program.Feature(name); feature == nil || feature.Recovery.Backup == nil {
 			r.Notes = append(r.Notes,
 				fmt.Sprintf("Warning: this program has no part %s; its state in the backup is skipped.", name))
 		}

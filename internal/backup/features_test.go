@@ -55,8 +55,10 @@ func withCounters(counters *[]int, onSave func()) []cqrsflow.Part {
 	}
 
 	return append(saga.Parts(false), program.FeaturePart(program.Feature{
-		Name:   "counters",
-		Backup: &program.Backup{Description: "the counters", Save: save, Restore: restore},
+		Name: "counters",
+		Recovery: program.RecoveryHooks{
+			Backup: &program.Backup{Description: "the counters", Save: save, Restore: restore},
+		},
 	}))
 }
 

@@ -73,14 +73,15 @@ func newFixture(t *testing.T, partitions int, parts []cqrsflow.Part, settings ..
 	s.Program, err = program.New(parts...)
 	l.must(err)
 	if inbound := s.Program.Feature("inbound"); inbound != nil {
-		inbound.Backup = nil // the school has an inbound topic, but these tests have no PostgreSQL
+		inbound.Recovery.Backup = nil // the school has an inbound topic, but these tests have no PostgreSQL
 	}
 
 	// For the same reason, the school's personal data is not encrypted.
 	if feature := s.Program.Feature("personaldata"); feature != nil {
-		*feature = program.Feature{Name: feature.Name, Cipher: func(*config.Settings) (personal.Cipher, func(), error) {
+		*feature = program.Feature{Name: feature.Name}
+		feature.Vault.Cipher = func(*config.Settings) (personal.Cipher, func(), error) {
 			return cleartext.Cipher{}, func() {}, nil
-		}}
+		}
 	}
 
 	s.Settings, err = config.Load(config.Input{

@@ -85,7 +85,7 @@ func (s *survey) pauseConsumers(ctx context.Context, loss string) error {
 
 // NeedsPostgres reports whether a feature of the program has to adapt its state in PostgreSQL to a recovery.
 func NeedsPostgres(prog *program.Program) bool {
-	return slices.ContainsFunc(prog.Features, func(f *program.Feature) bool { return f.Recovered != nil })
+	return slices.ContainsFunc(prog.Features, func(f *program.Feature) bool { return f.Recovery.Recovered != nil })
 }
 
 // begin checks that a recovery is possible, and notes the positions of the consumers before it.
@@ -122,7 +122,7 @@ func RecoverCopy(
 	client *kgo.Client,
 	log *slog.Logger,
 ) (*Result, error) {
-	survey, err := begin(ctx, program.BackupSystem{Program: prog, Settings: settings, Client: client, Log: log})
+	survey, err := begin(ctx, program.BackupSystem{Program: prog, Settings: settings, Client: client})
 	if err != nil {
 		return nil, err
 	}

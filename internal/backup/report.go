@@ -27,11 +27,11 @@ func (s *survey) report(ctx context.Context, losses []topology.Loss) (notes []st
 
 	notes = append(notes, s.describeLostWork(losses)...)
 	for _, feature := range s.Program.Features {
-		if feature.Recovered == nil {
+		if feature.Recovery.Recovered == nil {
 			continue
 		}
 
-		ofFeature, err := feature.Recovered(ctx, s.BackupSystem, s.loss)
+		ofFeature, err := feature.Recovery.Recovered(ctx, s.BackupSystem, s.loss)
 		if err != nil {
 			return notes, fmt.Errorf("adapt the part %s to the loss: %w", feature.Name, err)
 		}

@@ -47,15 +47,15 @@ func (s *Settings) FindOrStart(
 
 // startOffline starts the servers of a stopped dev, and sets their addresses in the settings.
 func startOffline(env *Env, settings *config.Settings) (stop func() error, err error) {
-	embedded := env.Program.Feature("embedded")
+	feature := env.Program.Feature("embedded")
 	log := slog.New(slog.DiscardHandler)
-	stopKafka, err := embedded.Offline(env.Ctx, settings, log)
+	stopKafka, err := feature.Embedded.StartKafka(env.Ctx, settings, log)
 	needsPostgres := env.Program.HasCipher() || env.Program.AccountsBackup() != nil
 	if err != nil || !settings.Has("kafka.brokers") || !needsPostgres {
 		return stopKafka, err
 	}
 
-	stopPostgres, err := embedded.OfflinePostgres(env.Ctx, settings, log)
+	stopPostgres, err := feature.Embedded.StartPostgres(env.Ctx, settings, log)
 	if err != nil {
 		return nil, errors.Join(err, stopKafka())
 	}

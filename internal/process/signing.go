@@ -23,15 +23,20 @@ type Authorization struct {
 // Signer returns a signer that signs commands as a principal. It returns nil if there are no keys, which happens only
 // in roles that do not need keys.
 func (e *Env) Signer(as principal.Principal) *signature.Signer {
-	if e.CommandKeys == nil {
+	return e.SignerWith(e.CommandKeys, as)
+}
+
+// SignerWith is like Env.Signer for the given keys.
+func (h *Host) SignerWith(keys *signature.Keyring, as principal.Principal) *signature.Signer {
+	if keys == nil {
 		return nil
 	}
 
 	return &signature.Signer{
-		Keys:   e.CommandKeys,
-		Prefix: e.Settings.General.Prefix,
+		Keys:   keys,
+		Prefix: h.Settings.General.Prefix,
 		As:     as,
-		Valid:  e.SignatureValidity(),
+		Valid:  h.SignatureValidity(),
 		Clock:  kafkaclient.Now,
 	}
 }

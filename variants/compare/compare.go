@@ -44,7 +44,10 @@ func Part(metrics ...Metric) cqrsflow.Part {
 			},
 		}
 	}
-	return program.FeaturePart(program.Feature{Name: "compare", Commands: commands})
+	return program.FeaturePart(program.Feature{
+		Name:        "compare",
+		CommandLine: program.CommandLineHooks{Commands: commands},
+	})
 }
 
 // metricsOf returns the application's metrics of an aggregate type.

@@ -41,19 +41,22 @@ func Part() cqrsflow.Part {
 		Consumers: func(p *program.Program, _ *config.Settings) []consumerserver.Definition {
 			return []consumerserver.Definition{{Projection: projection(p.Open()), Kind: consumerinfo.Projection}}
 		},
-		Routes: routes,
-		Commands: func(*program.Program) []program.Command {
-			return []program.Command{
-				{
-					Name:    "experiment",
-					Group:   "Variants",
-					Help:    "Test variants on live traffic: define, start and stop experiments, and show results.",
-					Grammar: new(newExperimentCmd()),
-				},
-			}
-		},
-		Open: open,
+		Routes:      routes,
+		Open:        open,
+		CommandLine: program.CommandLineHooks{Commands: subcommands},
 	})
+}
+
+// subcommands implements program.CommandLineHooks.Commands.
+func subcommands(*program.Program) []program.Command {
+	return []program.Command{
+		{
+			Name:    "experiment",
+			Group:   "Variants",
+			Help:    "Test variants on live traffic: define, start and stop experiments, and show results.",
+			Grammar: new(newExperimentCmd()),
+		},
+	}
 }
 
 // aggregate is the aggregate type "experiment".

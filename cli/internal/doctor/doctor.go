@@ -114,12 +114,12 @@ func (c *checker) close() {
 func (c *checker) featureChecks() []check {
 	var checks []check
 	for _, feature := range c.program.Features {
-		if feature.Doctor == nil {
+		if feature.CommandLine.Doctor == nil {
 			continue
 		}
 
 		checks = append(checks, func(ctx context.Context, d *Diagnosis) error {
-			found, err := feature.Doctor(ctx, c.program, c.settings)
+			found, err := feature.CommandLine.Doctor(ctx, c.program, c.settings)
 			d.Subject = found.Subject
 			for _, note := range found.Notes {
 				d.addNote(note)

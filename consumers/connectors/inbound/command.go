@@ -22,7 +22,7 @@ type inboundCmd struct {
 	Produce produceCmd `cmd:"" help:"Write a record to an inbound topic of a running dev."`
 }
 
-// subcommands implements program.Feature.Commands.
+// subcommands implements program.CommandLineHooks.Commands.
 func subcommands(*program.Program) []program.Command {
 	return []program.Command{{
 		Name:    "inbound",

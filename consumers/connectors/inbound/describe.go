@@ -35,7 +35,7 @@ func describe(prog *program.Program) (all []consumerinfo.Description) {
 // service returns the name of the service as which the commands are sent.
 func (s Spec) service() string { return wire.InboundServicePrefix + s.Name }
 
-// recovered implements program.Feature.Recovered. It only tells the operator what to do.
+// recovered implements program.RecoveryHooks.Recovered. It only tells the operator what to do.
 func recovered(_ context.Context, system program.BackupSystem, loss program.LogLoss) (notes []string, _ error) {
 	from := "TIME" // Records from before the first start may never have been meant to count, so "start" is no default.
 	if suggested := loss.RepeatFrom(); !suggested.IsZero() {

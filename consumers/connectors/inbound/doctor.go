@@ -20,8 +20,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// doctor implements program.Feature.Doctor. It checks that each topic exists and may be read, and that no inbound
-// waits for an operator.
+// doctor implements program.CommandLineHooks.Doctor. It checks that each topic exists and may be read, and that no
+// inbound waits for an operator.
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	diagnosis := program.Diagnosis{Subject: "inbound topics"}
 	if !process.HasRole(settings, role) || !settings.Has("kafka.brokers") {

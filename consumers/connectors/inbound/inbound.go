@@ -53,18 +53,18 @@ const (
 // is invalid, the program fails to start with an error that wraps [event.ErrConfig].
 func Part(spec Spec) cqrsflow.Part {
 	return program.ItemPart(program.Feature{
-		Name:      "inbound",
-		Validate:  validate,
-		Describe:  describe,
-		Recovered: recovered,
-		Commands:  subcommands,
-		Doctor:    doctor,
-		Preflight: preflight,
-		Open:      open,
-		Backup: &program.Backup{
-			Description: "the progress and the stored records of inbound topics",
-			Save:        save,
-			Restore:     restore,
+		Name:        "inbound",
+		Describe:    describe,
+		Prepare:     prepare,
+		Open:        open,
+		CommandLine: program.CommandLineHooks{Commands: subcommands, Doctor: doctor},
+		Recovery: program.RecoveryHooks{
+			Recovered: recovered,
+			Backup: &program.Backup{
+				Description: "the progress and the stored records of inbound topics",
+				Save:        save,
+				Restore:     restore,
+			},
 		},
-	}, spec)
+	}, spec, spec.validateIn)
 }

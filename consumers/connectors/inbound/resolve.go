@@ -22,12 +22,10 @@ import (
 // validCode matches the code of an event.Rejection, which is in snake_case.
 var validCode = regexp.MustCompile(`^[a-z0-9_]+$`)
 
-// validate implements program.Feature.Validate.
-func validate(prog *program.Program) error {
-	for _, spec := range program.Items[Spec](prog) {
-		if err := spec.check(prog); err != nil {
-			return fmt.Errorf("%w: the inbound %q: %w", event.ErrConfig, spec.Name, err)
-		}
+// validateIn returns an error if the Spec is invalid, or does not fit the other parts of a program.
+func (s Spec) validateIn(prog *program.Program) error {
+	if err := s.check(prog); err != nil {
+		return fmt.Errorf("%w: the inbound %q: %w", event.ErrConfig, s.Name, err)
 	}
 
 	return nil

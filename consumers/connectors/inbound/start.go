@@ -30,15 +30,15 @@ const (
 	beginTimeout = 5 * time.Second
 )
 
-// preflight implements program.Feature.Preflight.
-func preflight(prog *program.Program, settings *config.Settings) error {
+// prepare implements program.Feature.Prepare.
+func prepare(prog *program.Program, host *process.Host) (program.StartServers, error) {
 	for _, spec := range program.Items[Spec](prog) {
-		if err := spec.checkForeign(settings.General.Prefix); err != nil {
-			return err
+		if err := spec.checkForeign(host.Settings.General.Prefix); err != nil {
+			return nil, err
 		}
 	}
 
-	return nil
+	return nil, nil
 }
 
 // open implements program.Feature.Open. The role "project" reads no inbound topic, but serves the requests of

@@ -40,30 +40,28 @@ func Part(spec Spec) cqrsflow.Part {
 	}
 
 	feature := program.Feature{
-		Name:      "outbound",
-		Validate:  checkFormats,
-		Preflight: preflight,
-		Open:      open,
-		Doctor:    doctor,
-		Commands:  commands,
+		Name:        "outbound",
+		Prepare:     prepare,
+		Open:        open,
+		CommandLine: program.CommandLineHooks{Doctor: doctor, Commands: commands},
 	}
-	part := program.ItemPart(feature, spec)
+	part := program.ItemPart(feature, spec, spec.validateIn)
 	return program.WithEntry(part, program.Entry{Outbound: definition, Err: spec.validate()})
 }
 
-// preflight implements program.Feature.Preflight.
-func preflight(prog *program.Program, settings *config.Settings) error {
+// prepare implements program.Feature.Prepare.
+func prepare(prog *program.Program, host *process.Host) (program.StartServers, error) {
 	for _, spec := range program.Items[Spec](prog) {
-		if err := spec.checkForeign(settings.General.Prefix); err != nil {
-			return err
+		if err := spec.checkForeign(host.Settings.General.Prefix); err != nil {
+			return nil, err
 		}
 
 		if err := spec.checkRules(); err != nil {
-			return err
+			return nil, err
 		}
 	}
 
-	return nil
+	return nil, nil
 }
 
 // open adds the outbound topics to the AsyncAPI document, and creates them in an embedded Kafka. The role "react" runs

@@ -32,6 +32,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -139,7 +140,7 @@ func TestOwnTopicsAreRejected(t *testing.T) {
 			spec := notes
 			spec.Topic = topic
 			prog, settings := newProgram(t, spec, "CQRSFLOW_PREFIX=shop.eu")
-			err := prog.Feature("outbound").Preflight(prog, settings)
+			_, err := prog.Feature("outbound").Prepare(prog, &process.Host{Settings: settings})
 			if errors.Is(err, event.ErrConfig) != wantRejected {
 				t.Errorf("got %v; want it to be rejected: %v", err, wantRejected)
 			}
@@ -150,7 +151,7 @@ func TestOwnTopicsAreRejected(t *testing.T) {
 func TestDoctorNamesAMissingTopic(t *testing.T) {
 	broker := logtest.New(t, 1, "order").Cluster.ListenAddrs()[0]
 	prog, settings := newProgram(t, notes, "CQRSFLOW_ROLES=react", "CQRSFLOW_KAFKA_BROKERS="+broker)
-	_, err := prog.Feature("outbound").Doctor(t.Context(), prog, settings)
+	_, err := prog.Feature("outbound").CommandLine.Doctor(t.Context(), prog, settings)
 	if want := "public.notes does not exist"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want an error with %q", err, want)
 	}
@@ -196,7 +197,7 @@ func TestRead(t *testing.T) {
 
 	cqrsflowtest.AwaitRecords(t, notes.Topic, "o-1", 3)
 	prog, _ := newProgram(t, notes)
-	parser := kong.Must(prog.Feature("outbound").Commands(prog)[0].Grammar)
+	parser := kong.Must(prog.Feature("outbound").CommandLine.Commands(prog)[0].Grammar)
 	var stdout bytes.Buffer
 	read := func(name string) error {
 		parsed, err := parser.Parse([]string{"read", name, "--kafka-brokers", cqrsflowtest.Start(t).Broker})

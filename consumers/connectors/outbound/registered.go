@@ -69,12 +69,10 @@ func Registered[E proto.Message, V any](
 
 func (h Handler) isRegistered() bool { return h.kind == registeredHandler }
 
-// checkFormats implements program.Feature.Validate.
-func checkFormats(prog *program.Program) error {
-	for _, spec := range program.Items[Spec](prog) {
-		if err := spec.checkFormats(prog); err != nil {
-			return fmt.Errorf("%w: outbound topic %q: %w", event.ErrConfig, spec.Name, err)
-		}
+// validateIn returns an error if the Spec's formats do not fit the other parts of a program.
+func (s Spec) validateIn(prog *program.Program) error {
+	if err := s.checkFormats(prog); err != nil {
+		return fmt.Errorf("%w: outbound topic %q: %w", event.ErrConfig, s.Name, err)
 	}
 
 	return nil

@@ -45,10 +45,10 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name:      serde.Feature,
-		Check:     check,
-		Preflight: preflight,
-		Open:      open,
+		Name:    serde.Feature,
+		Check:   check,
+		Prepare: prepare,
+		Open:    open,
 		Settings: config.Section{
 			Title: "Schema registry of foreign topics",
 			About: "The registry with the schemas of inbound and outbound topics (registry.Part). See " +
@@ -67,10 +67,10 @@ func check(settings *config.Settings, local bool) error {
 	return settings.RequireKeys("a program with registry.Part", "foreign_registry.url")
 }
 
-// preflight implements program.Feature.Preflight.
-func preflight(_ *program.Program, settings *config.Settings) error {
-	_, err := newClient(settings)
-	return err
+// prepare implements program.Feature.Prepare.
+func prepare(_ *program.Program, host *process.Host) (program.StartServers, error) {
+	_, err := newClient(host.Settings)
+	return nil, err
 }
 
 // open implements program.Feature.Open.

@@ -28,11 +28,5 @@ type AccountsFile struct {
 
 // AccountsBackup returns the functions that save and restore the accounts, or nil if the program has none.
 func (p *Program) AccountsBackup() *AccountsBackup {
-	for _, feature := range p.Features {
-		if feature.AccountsBackup != nil {
-			return feature.AccountsBackup
-		}
-	}
-
-	return nil
+	return p.firstFeature(func(f *Feature) bool { return f.Recovery.AccountsBackup != nil }).Recovery.AccountsBackup
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
-	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -42,7 +41,6 @@ type BackupSystem struct {
 	Settings *config.Settings
 	// Client is a Kafka client for administrative requests.
 	Client *kgo.Client
-	Log    *slog.Logger
 	// Local is true if Kafka is embedded, so that the process creates the foreign topics after a restore.
 	Local bool
 	// WithoutTenants are the tenants whose data a restore leaves out.

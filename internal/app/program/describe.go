@@ -26,12 +26,6 @@ func (p *Program) Effects(personalStores ...string) (all []consumerinfo.Effects)
 		all = append(all, s.Effects())
 	}
 
-	for _, feature := range p.Features {
-		if feature.Effects != nil {
-			all = append(all, feature.Effects(p)...)
-		}
-	}
-
 	return all
 }
 

@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -25,32 +26,49 @@ type Feature struct {
 	Name string
 	// Settings is the feature's section of the settings. Leave its Name empty. config.Of returns the values.
 	Settings config.Section
-	// Role is the role that the feature adds.
-	Role config.Role
-	// RequiredKeys lists settings that roles of the core require only in a program with this feature, by role.
-	RequiredKeys map[string][]string
-	// Validate returns an error that wraps event.ErrConfig if the feature's items (see ItemPart) are invalid, or do not
-	// fit the other parts of the program.
-	Validate func(*Program) error
+	// Roles are the roles that the feature adds. A role of the core can be listed to add to its RequiredKeys.
+	Roles []config.Role
 	// Check returns an error if the settings are incomplete for the roles of a process. local is true if missing
 	// secrets will be generated.
 	Check func(s *config.Settings, local bool) error
 	// CheckFiles returns the mistakes in the files that the feature's settings name, for `cqrsflow config check`. It
 	// ignores the selected roles and missing settings, and neither connects to a server nor writes a file.
 	CheckFiles func(*Program, *config.Settings) error
+
 	// Aggregates are served by the HTTP API like the application's aggregates. Closed aggregates are not served.
 	Aggregates, Closed []*aggregates.Type
 	// Consumers returns the feature's consumers of the log.
 	Consumers func(*Program, *config.Settings) []consumerserver.Definition
-	// Effects returns the feature's consumers of events that cannot be rebuilt.
-	Effects func(*Program) []consumerinfo.Effects
 	// Describe returns the feature's other consumers, such as those of foreign topics.
 	Describe func(*Program) []consumerinfo.Description
 	// Policies are added to the built-in policies.
 	Policies []policy.Source
 	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.
 	Routes string
-	// Commands returns the feature's subcommands, for package cli. See package subcommand.
+
+	CommandLine CommandLineHooks
+	Vault       VaultHooks
+	Recovery    RecoveryHooks
+	Embedded    EmbeddedHooks
+
+	// The following functions are called when a process starts, in this order. See app.App.start.
+
+	// Override changes the clock or the settings before anything has used them. It is for tests.
+	Override func(*process.Host) error
+	// Prepare does what can fail before any server has started, so that `dev --reset` deletes nothing before a mistake
+	// is reported. A feature that provides servers opens their ports, and returns the function that starts them. Other
+	// features return nil, and the error that Open would return later.
+	Prepare func(*Program, *process.Host) (StartServers, error)
+	// Tracer starts the export of telemetry, and returns the tracer or nil. The application's own tracer has priority.
+	Tracer func(ctx context.Context, host *process.Host, metrics prometheus.Gatherer) trace.Tracer
+	// Open reads the feature's files and creates its clients, before any role starts. It is called once, and must not
+	// fail because a server is unavailable.
+	Open func(context.Context, *Program, *process.Env) (Extension, error)
+}
+
+// CommandLineHooks add subcommands, and extend the built-in ones.
+type CommandLineHooks struct {
+	// Commands returns the feature's subcommands, for package cli. See package cmdline.
 	Commands func(*Program) []Command
 	// Keys creates the feature's keys in dir, unless they exist, and returns their paths. New keys get the given ID.
 	Keys func(dir, id string) ([]string, error)
@@ -60,55 +78,59 @@ type Feature struct {
 	// Doctor checks the feature's dependencies for the roles that the settings select, without changing anything. It
 	// returns the problem that it has found as the error.
 	Doctor func(context.Context, *Program, *config.Settings) (Diagnosis, error)
-	// Cipher returns the cipher of personal data for a subcommand, and a function that closes its connections. A
-	// program with personal fields needs a feature that has it. The feature must also return an Extension.Vault.
+}
+
+// VaultHooks give subcommands the keys of personal data. A program with personal fields needs one feature that has
+// them. That feature must also return an Extension.Vault.
+type VaultHooks struct {
+	// Cipher returns the cipher of personal data, and a function that closes its connections.
 	Cipher func(*config.Settings) (cipher personal.Cipher, release func(), err error)
-	// Backup saves the state that the feature has outside the log into backups, and restores it.
-	Backup *Backup
-	// KeyBackup saves and restores the keys of the feature's Cipher.
+	// KeyBackup saves and restores the keys of the Cipher.
 	KeyBackup *KeyBackup
+}
+
+// RecoveryHooks protect the state that a feature has outside the log, through backups and after losses of data.
+type RecoveryHooks struct {
+	// Backup saves that state into backups, and restores it.
+	Backup *Backup
 	// AccountsBackup saves and restores the feature's user accounts.
 	AccountsBackup *AccountsBackup
 	// Recovered adapts the feature's state in PostgreSQL to a log that `cqrsflow recover` has recovered. No role is
 	// running. It can be called again for the same loss. The notes are sentences for the operator.
 	Recovered func(context.Context, BackupSystem, LogLoss) (notes []string, err error)
-	// Reset deletes what the feature keeps for a database on other servers, before `dev --reset` deletes that database.
-	Reset func(ctx context.Context, settings *config.Settings) error
 	// DatabaseLost is called by a running process that notices that PostgreSQL was lost, or restored to an earlier
 	// time. The feature's tables may be missing. It must be quick, because the consumers are paused only after it has
 	// succeeded. It can be called again for the same loss.
 	DatabaseLost func(context.Context, pg.DB) error
-	// ResetAggregates deletes the feature's state for aggregate types whose events `cqrsflow dev` has deleted. No role
-	// is running. After an interruption, it is called again.
-	ResetAggregates func(ctx context.Context, settings *config.Settings, types []string) error
-
-	// The following functions are called when a process starts, in this order. See app.App.start.
-
-	// Override changes the clock or the settings before anything has used them. It is for tests.
-	Override func(*process.Host) error
-	// Servers opens the ports of the servers that the feature provides, and returns the function that starts them. That
-	// function may be nil.
-	Servers func(*Program, *process.Host) (StartServers, error)
-	// Preflight returns the mistakes in the feature's files and settings that Open would report. It is called before
-	// the servers start, so `dev --reset` deletes nothing before such a mistake is reported.
-	Preflight func(*Program, *config.Settings) error
-	// Tracer starts the export of telemetry, and returns the tracer or nil. The application's own tracer has priority.
-	Tracer func(ctx context.Context, host *process.Host, metrics prometheus.Gatherer) trace.Tracer
-	// Open reads the feature's files and creates its clients, before any role starts. It is called once, and must not
-	// fail because a server is unavailable.
-	Open func(context.Context, *Program, *process.Env) (Extension, error)
-
-	// Offline starts the embedded Kafka of a process that is not running, for subcommands such as `cqrsflow recover`,
-	// and sets the broker's address in the settings. OfflinePostgres does the same for PostgreSQL. Call it only after
-	// Offline has started a broker, which proves that the process is not running.
-	Offline, OfflinePostgres func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
 }
 
-// OnDatabaseLoss returns the functions Feature.DatabaseLost of the program.
+// EmbeddedHooks concern the data of the embedded servers while no role is running.
+type EmbeddedHooks struct {
+	// Reset deletes what the feature keeps for a database on other servers, before `dev --reset` deletes that database.
+	Reset func(ctx context.Context, settings *config.Settings) error
+	// ResetAggregates deletes the feature's state for aggregate types whose events `cqrsflow dev` has deleted. After an
+	// interruption, it is called again.
+	ResetAggregates func(ctx context.Context, settings *config.Settings, types []string) error
+	// StartKafka starts the embedded Kafka of a process that is not running, for subcommands such as `cqrsflow
+	// recover`, and sets the broker's address in the settings. StartPostgres does the same for PostgreSQL. Call it only
+	// after StartKafka has started a broker, which proves that the process is not running.
+	StartKafka, StartPostgres func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
+}
+
+// firstFeature returns the first feature that meets a condition, or the zero Feature, which has no hooks.
+func (p *Program) firstFeature(matches func(*Feature) bool) *Feature {
+	if i := slices.IndexFunc(p.Features, matches); i >= 0 {
+		return p.Features[i]
+	}
+
+	return &Feature{}
+}
+
+// OnDatabaseLoss returns the functions RecoveryHooks.DatabaseLost of the program.
 func (p *Program) OnDatabaseLoss() (handlers []func(context.Context, pg.DB) error) {
 	for _, feature := range p.Features {
-		if feature.DatabaseLost != nil {
-			handlers = append(handlers, feature.DatabaseLost)
+		if feature.Recovery.DatabaseLost != nil {
+			handlers = append(handlers, feature.Recovery.DatabaseLost)
 		}
 	}
 
@@ -124,7 +146,7 @@ type Command struct {
 	Grammar any
 }
 
-// Diagnosis is the result of Feature.Doctor.
+// Diagnosis is the result of CommandLineHooks.Doctor.
 type Diagnosis struct {
 	// Subject names the checked dependency. It is empty if there is nothing to check.
 	Subject string

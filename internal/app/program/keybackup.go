@@ -73,11 +73,5 @@ type KeyRestorer interface {
 
 // KeyBackup returns the functions that save and restore the keys of personal data, or nil if the program has none.
 func (p *Program) KeyBackup() *KeyBackup {
-	for _, feature := range p.Features {
-		if feature.KeyBackup != nil {
-			return feature.KeyBackup
-		}
-	}
-
-	return nil
+	return p.vaultHooks().KeyBackup
 }

@@ -49,11 +49,11 @@ func (p *Program) makeKeys(dir string, now time.Time) ([]string, error) {
 	}
 
 	for _, feature := range p.Features {
-		if feature.Keys == nil {
+		if feature.CommandLine.Keys == nil {
 			continue
 		}
 
-		featurePaths, err := feature.Keys(dir, id)
+		featurePaths, err := feature.CommandLine.Keys(dir, id)
 		paths = append(paths, featurePaths...)
 		if err != nil {
 			return paths, err
@@ -63,7 +63,7 @@ func (p *Program) makeKeys(dir string, now time.Time) ([]string, error) {
 	return paths, nil
 }
 
-// MakeKey implements Feature.Keys for a feature that needs one file with a random key.
+// MakeKey implements CommandLineHooks.Keys for a feature that needs one file with a random key.
 func MakeKey(dir, file, id string) ([]string, error) {
 	path := filepath.Join(dir, file)
 	_, err := datadir.EnsureSecret(path, id+":")
@@ -75,7 +75,7 @@ func MakeKey(dir, file, id string) ([]string, error) {
 func (p *Program) LocalSecrets(dataDir string) (map[string]string, error) {
 	secrets := map[string]string{}
 	for _, feature := range p.Features {
-		for key, file := range feature.ClientSecrets {
+		for key, file := range feature.CommandLine.ClientSecrets {
 			content, err := os.ReadFile(filepath.Join(dataDir, datadir.Secrets, file))
 			if errors.Is(err, fs.ErrNotExist) {
 				continue

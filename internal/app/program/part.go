@@ -19,6 +19,8 @@ type unwrapped struct {
 	feature *Feature
 	// item is set in addition to feature, if an application can add the feature several times.
 	item any
+	// validate checks the item. It may be nil.
+	validate func(*Program) error
 }
 
 func (c unwrapped) wrap() (wrapped part.Part) {
@@ -48,13 +50,15 @@ func unwrap(p part.Part) unwrapped {
 func PartOf(p Entry) part.Part { return unwrapped{entry: &p}.wrap() }
 
 // FeaturePart returns a feature as a part.
-func FeaturePart(f Feature) part.Part { return ItemPart(f, nil) }
+func FeaturePart(f Feature) part.Part { return ItemPart(f, nil, nil) }
 
 // ItemPart returns a part for a feature that an application can add several times, such as an inbound topic.
 // The program contains the feature once, and [Items] returns the items of all its parts.
-func ItemPart(f Feature, item any) part.Part {
+//
+// validate returns an error that wraps event.ErrConfig if the item does not fit the complete program. It may be nil.
+func ItemPart(f Feature, item any, validate func(*Program) error) part.Part {
 	f.Settings.Name = f.Name
-	return unwrapped{feature: &f, item: item}.wrap()
+	return unwrapped{feature: &f, item: item, validate: validate}.wrap()
 }
 
 // WithEntry adds an entry of the catalog to a feature's part.

@@ -12,19 +12,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
-// cipherFeature returns the feature that encrypts personal data, or nil.
-func (p *Program) cipherFeature() *Feature {
-	for _, feature := range p.Features {
-		if feature.Cipher != nil {
-			return feature
-		}
-	}
-
-	return nil
+// vaultHooks returns the hooks of the feature that encrypts personal data. They are nil if there is no such feature.
+func (p *Program) vaultHooks() VaultHooks {
+	return p.firstFeature(func(f *Feature) bool { return f.Vault.Cipher != nil }).Vault
 }
 
 // HasCipher reports whether the program has the feature that encrypts personal data.
-func (p *Program) HasCipher() bool { return p.cipherFeature() != nil }
+func (p *Program) HasCipher() bool { return p.vaultHooks().Cipher != nil }
 
 // HasPersonalFields reports whether an aggregate of the program has personal fields.
 func (p *Program) HasPersonalFields() bool {
@@ -47,12 +41,11 @@ func (p *Program) checkCipher() error {
 // process. The cipher is nil if the program has no such feature. Unless there is an error, the caller must call
 // release.
 func (p *Program) OpenCipher(settings *config.Settings) (cipher personal.Cipher, release func(), err error) {
-	feature := p.cipherFeature()
-	if feature == nil {
+	if !p.HasCipher() {
 		return nil, func() {}, nil
 	}
 
-	return feature.Cipher(settings)
+	return p.vaultHooks().Cipher(settings)
 }
 
 // OpenCipherIfConfigured is like OpenCipher, for a subcommand that may meet no encrypted event. If the settings lack

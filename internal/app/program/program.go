@@ -40,6 +40,7 @@ func New(parts ...part.Part) (*Program, error) {
 	var entries []Entry
 	var sections []config.Section
 	var roles []config.Role
+	var validations []func(*Program) error
 	for i, wrapped := range parts {
 		content := unwrap(wrapped)
 		if content.entry == nil && content.feature == nil {
@@ -58,6 +59,9 @@ func New(parts ...part.Part) (*Program, error) {
 
 		if content.item != nil {
 			prog.items = append(prog.items, content.item)
+		}
+		if content.validate != nil {
+			validations = append(validations, content.validate)
 		}
 
 		if prog.Feature(feature.Name) != nil {
@@ -79,13 +83,7 @@ func New(parts ...part.Part) (*Program, error) {
 			sections = append(sections, feature.Settings)
 		}
 
-		if feature.Role.Name != "" {
-			roles = append(roles, feature.Role)
-		}
-
-		for role, keys := range feature.RequiredKeys {
-			roles = append(roles, config.Role{Name: role, RequiredKeys: keys})
-		}
+		roles = append(roles, feature.Roles...)
 	}
 
 	prog.Schema = config.NewSchema(sections, roles)
@@ -119,12 +117,8 @@ func New(parts ...part.Part) (*Program, error) {
 		return nil, err
 	}
 
-	for _, feature := range prog.Features {
-		if feature.Validate == nil {
-			continue
-		}
-
-		if err := feature.Validate(prog); err != nil {
+	for _, validate := range validations {
+		if err := validate(prog); err != nil {
 			return nil, err
 		}
 	}

@@ -117,3 +117,8 @@ func notWritableError(settings *config.Settings, err error) error {
 	return fmt.Errorf("%w: the data directory is not writable: %w; choose another with %s",
 		event.ErrConfig, err, settings.Name("data"))
 }
+
+// GitIgnore keeps the DevFile, the secrets and the data in a data directory out of Git.
+func GitIgnore(dir string) error {
+	return safefile.GitIgnore(dir, DevFileName, Secrets, Outbox, Kafka, Postgres, Stores)
+}

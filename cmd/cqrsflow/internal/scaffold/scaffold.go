@@ -36,9 +36,8 @@ var templates embed.FS
 
 // Part adds the init subcommand.
 func Part() cqrsflow.Part {
-	return program.FeaturePart(program.Feature{Name: "init", Commands: func(*program.Program) []program.Command {
-		return []program.Command{Command()}
-	}})
+	commands := func(*program.Program) []program.Command { return []program.Command{Command()} }
+	return program.FeaturePart(program.Feature{Name: "init", CommandLine: program.CommandLineHooks{Commands: commands}})
 }
 
 // Command returns the init subcommand. It needs no program.

@@ -47,11 +47,11 @@ func (d *editor) deleteLog(ctx context.Context, log string) error {
 	}
 
 	for _, feature := range d.Program.Features {
-		if feature.ResetAggregates == nil {
+		if feature.Embedded.ResetAggregates == nil {
 			continue
 		}
 
-		if err := feature.ResetAggregates(ctx, d.Settings, d.pending[log]); err != nil {
+		if err := feature.Embedded.ResetAggregates(ctx, d.Settings, d.pending[log]); err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,7 @@ func (l *lastErasures) covers(stream event.Address, erasedAt time.Time) bool {
 	return found && erasedAt.UnixMicro() <= last[0]
 }
 
-// Recovered implements program.Feature.Recovered.
+// Recovered implements program.RecoveryHooks.Recovered.
 func Recovered(ctx context.Context, system program.BackupSystem, loss program.LogLoss) (notes []string, err error) {
 	if err := keystore.Migrate(ctx, system.Settings.Postgres.Database(), namesOf(system)); err != nil {
 		return nil, err

@@ -57,7 +57,7 @@ func TestMigrationOfABackupFromBeforeTheMarks(t *testing.T) {
 	t.Parallel()
 	source := newSystem(t, "hotel")
 	earlier := source.forBackup()
-	earlier.Program.Feature("personaldata").KeyBackup = nil
+	earlier.Program.Feature("personaldata").Vault.KeyBackup = nil
 	restorer := backup.NewRestorer(earlier, backup.Options{Path: clearLines(t)})
 	defer restorer.Close()
 	_, err := restorer.Run(asOperator(t.Context()))

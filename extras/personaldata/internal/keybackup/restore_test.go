@@ -206,7 +206,7 @@ func TestRestoreChecksKeysBeforeItWrites(t *testing.T) {
 
 	t.Run("a release without the part", func(t *testing.T) {
 		earlier := s.forBackup()
-		earlier.Program.Feature("personaldata").KeyBackup = nil
+		earlier.Program.Feature("personaldata").Vault.KeyBackup = nil
 		restorer := backup.NewRestorer(earlier, backup.Options{Path: dir})
 		defer restorer.Close()
 		assert.ErrorContains(t, restorer.Check(t.Context()), "use a release with personaldata.Part()")

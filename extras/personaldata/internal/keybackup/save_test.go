@@ -85,7 +85,7 @@ func TestBackupNeedsAKeyFileOutsideItsFolder(t *testing.T) {
 
 	t.Run("a release without the part cannot take a backup", func(t *testing.T) {
 		earlier := s.forBackup()
-		earlier.Program.Feature("personaldata").KeyBackup = nil
+		earlier.Program.Feature("personaldata").Vault.KeyBackup = nil
 		_, err := backup.Take(t.Context(), earlier, t.TempDir())
 		assert.ErrorIs(t, err, event.ErrConfig)
 		assert.ErrorContains(t, err, "use a release with personaldata.Part()")

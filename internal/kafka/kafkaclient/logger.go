@@ -1,4 +1,4 @@
-package app
+package kafkaclient
 
 import (
 	"context"
@@ -9,18 +9,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// kafkaLog passes the messages of Kafka clients to a slog.Logger, at a lower level.
+// logger passes the messages of Kafka clients to a slog.Logger, at a lower level.
 //
 // A client's warnings are about connections that it retries. They are logged at the debug level, because the components
 // that use the client report lasting problems themselves. A client's errors are logged as warnings, but each message at
 // most once per warningInterval.
-type kafkaLog struct {
+type logger struct {
 	log *slog.Logger
 
 	mu sync.Mutex
 	// lastWarning is the time at which each message was last logged as a warning.
 	lastWarning map[string]time.Time
 }
+
+// WithLogger returns the option with which a client writes to log.
+func WithLogger(log *slog.Logger) kgo.Opt { return kgo.WithLogger(&logger{log: log}) }
 
 // warningInterval is the shortest time between two warnings with the same message.
 const warningInterval = 10 * time.Second
@@ -30,7 +33,7 @@ const warningInterval = 10 * time.Second
 const groupLoopError = "group manage loop errored"
 
 // Level implements kgo.Logger.
-func (l *kafkaLog) Level() kgo.LogLevel {
+func (l *logger) Level() kgo.LogLevel {
 	if l.log.Enabled(context.Background(), slog.LevelDebug) {
 		return kgo.LogLevelInfo
 	}
@@ -39,7 +42,7 @@ func (l *kafkaLog) Level() kgo.LogLevel {
 }
 
 // Log implements kgo.Logger.
-func (l *kafkaLog) Log(kafkaLevel kgo.LogLevel, msg string, keyvals ...any) {
+func (l *logger) Log(kafkaLevel kgo.LogLevel, msg string, keyvals ...any) {
 	level := slog.LevelDebug
 	if kafkaLevel == kgo.LogLevelError && msg != groupLoopError && l.allowWarning(msg) {
 		level = slog.LevelWarn
@@ -49,7 +52,7 @@ func (l *kafkaLog) Log(kafkaLevel kgo.LogLevel, msg string, keyvals ...any) {
 }
 
 // allowWarning reports whether msg may be logged as a warning now. If so, it records the time.
-func (l *kafkaLog) allowWarning(msg string) bool {
+func (l *logger) allowWarning(msg string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

@@ -1,4 +1,4 @@
-package app
+package kafkaclient
 
 import (
 	"bytes"
@@ -10,9 +10,9 @@ import (
 )
 
 // Errors of the client are logged once, except those that poll returns.
-func TestKafkaLog(t *testing.T) {
+func TestLogger(t *testing.T) {
 	var out bytes.Buffer
-	l := &kafkaLog{log: slog.New(slog.NewTextHandler(&out, nil))}
+	l := &logger{log: slog.New(slog.NewTextHandler(&out, nil))}
 	l.Log(kgo.LogLevelWarn, "unable to open connection")
 	l.Log(kgo.LogLevelError, "group manage loop errored", "err", "UNKNOWN_MEMBER_ID")
 	if out.Len() > 0 {
