@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // file describes a file of an increment in the manifest.
@@ -39,18 +41,8 @@ type fileWriter struct {
 	json   *json.Encoder // writes to zip
 }
 
-// createExclusive removes any existing entry and creates a new file, so it never follows a link that an attacker has
-// placed at path.
-func createExclusive(path string) (*os.File, error) {
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, err
-	}
-
-	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-}
-
 func createFile(path, prefix string) (*fileWriter, error) {
-	out, err := createExclusive(path)
+	out, err := safefile.CreateExclusive(path)
 	if err != nil {
 		return nil, err
 	}
@@ -107,38 +99,10 @@ func (w *fileWriter) flush() error {
 
 // writeFile replaces a small file, atomically and durably.
 func writeFile(path string, data []byte) error {
-	f, err := createExclusive(path + ".new")
-	if err != nil {
+	return safefile.ReplaceDurably(path, ".new", func(out io.Writer) error {
+		_, err := out.Write(data)
 		return err
-	}
-
-	if _, err := f.Write(data); err != nil {
-		return errors.Join(err, f.Close())
-	}
-
-	if err := f.Sync(); err != nil {
-		return errors.Join(err, f.Close())
-	}
-
-	if err := f.Close(); err != nil {
-		return err
-	}
-
-	return renameDurably(f.Name(), path)
-}
-
-// renameDurably renames a file or folder, and syncs the parent folder so that the new name survives a crash.
-func renameDurably(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
-
-	dir, err := os.Open(filepath.Dir(to))
-	if err != nil {
-		return err
-	}
-
-	return errors.Join(dir.Sync(), dir.Close())
+	})
 }
 
 func checksum(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
@@ -180,4 +144,13 @@ func eachLineOf(text io.Reader, path string, f func([]byte) error) error {
 	}
 
 	return nil
+}
+
+// renameDurably renames a folder so that the new name survives a crash.
+func renameDurably(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+
+	return safefile.SyncDir(filepath.Dir(to))
 }

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 const (
@@ -75,18 +77,9 @@ func (l *Login) Save(tokens Tokens) error {
 		return err
 	}
 
-	temp, err := os.CreateTemp(dir, "new-*") // mode 0600
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(temp.Name()) }()
-
-	writeErr := json.NewEncoder(temp).Encode(storedTokens{Tokens: tokens, IssuedAt: time.Now()})
-	if err := errors.Join(writeErr, temp.Close()); err != nil {
-		return err
-	}
-
-	return os.Rename(temp.Name(), l.path)
+	return safefile.Replace(l.path, "new-*", func(file *os.File) error {
+		return json.NewEncoder(file).Encode(storedTokens{Tokens: tokens, IssuedAt: time.Now()})
+	})
 }
 
 // End ends the session at the server. It deletes the file even if that fails.

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
@@ -200,18 +200,10 @@ func selectMetrics(t *aggregates.Type, custom []replay.Metric, names []string) (
 
 // writeAtomically writes a file atomically.
 func writeAtomically(path string, write func(io.Writer) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".page-*.html")
+	err := safefile.Replace(path, ".page-*.html", func(file *os.File) error {
+		return errors.Join(write(file), file.Chmod(0o644))
+	})
 	if err != nil {
-		return fmt.Errorf("cannot write the HTML report: %w", err)
-	}
-
-	err = errors.Join(write(f), f.Chmod(0o644), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-
-	if err != nil {
-		_ = os.Remove(f.Name())
 		return fmt.Errorf("cannot write the HTML report: %w", err)
 	}
 

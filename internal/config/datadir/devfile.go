@@ -75,28 +75,11 @@ func WriteDevFile(dir string, f DevFile) error {
 		return err
 	}
 
-	content, err := json.MarshalIndent(f, "", "  ")
-	if err != nil {
-		return err
-	}
-
-	temp, err := os.CreateTemp(dir, DevFileName+".*") // mode 0600
-	if err != nil {
-		return err
-	}
-
-	_, writeErr := temp.Write(append(content, '\n'))
-	if err := errors.Join(writeErr, temp.Close()); err != nil {
-		_ = os.Remove(temp.Name())
-		return err
-	}
-
-	if err := os.Rename(temp.Name(), filepath.Join(dir, DevFileName)); err != nil {
-		_ = os.Remove(temp.Name())
-		return err
-	}
-
-	return nil
+	return safefile.Replace(filepath.Join(dir, DevFileName), DevFileName+".*", func(file *os.File) error {
+		encoder := json.NewEncoder(file)
+		encoder.SetIndent("", "  ")
+		return encoder.Encode(f)
+	})
 }
 
 // RemoveDevFile deletes the file, if it exists. It returns an error for a file that cqrsflow did not create.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
@@ -37,27 +37,13 @@ func ensureFile(path, text string) (string, error) {
 	}
 
 	// Write to a temporary file first, so that a crash cannot leave an incomplete key at path.
-	file, err := os.CreateTemp(filepath.Dir(path), ".key-*")
+	err = safefile.Replace(path, ".key-*", func(file *os.File) error {
+		_, err := file.WriteString(text)
+		return errors.Join(err, file.Sync())
+	})
 	if err != nil {
-		return "", err
-	}
-
-	if err := writeAndRename(file, text, path); err != nil {
-		_ = os.Remove(file.Name())
 		return "", fmt.Errorf("write %s: %w", path, err)
 	}
 
 	return text, nil
-}
-
-// writeAndRename writes text to a temporary file, closes the file and moves it to path.
-func writeAndRename(file *os.File, text, path string) error {
-	_, writeErr := file.WriteString(text)
-	syncErr := file.Sync()
-	closeErr := file.Close()
-	if err := errors.Join(writeErr, syncErr, closeErr); err != nil {
-		return err
-	}
-
-	return os.Rename(file.Name(), path)
 }

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // template is an archive of a cluster as initdb has left it. Extracting it takes a fifth of the time of initdb. It is
@@ -71,18 +73,10 @@ func (t template) save(dir string) error {
 	}
 
 	removeOldTemplates(filepath.Dir(t.path))
-	file, err := os.CreateTemp(filepath.Dir(t.path), "cluster-*.unfinished")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(file.Name()) }() // fails if the file has been renamed
-
-	archive := zip.NewWriter(file)
-	if err := errors.Join(archive.AddFS(cluster.FS()), archive.Close(), file.Close()); err != nil {
-		return err
-	}
-
-	return os.Rename(file.Name(), t.path)
+	return safefile.Replace(t.path, "cluster-*.unfinished", func(file *os.File) error {
+		archive := zip.NewWriter(file)
+		return errors.Join(archive.AddFS(cluster.FS()), archive.Close())
+	})
 }
 
 // removeOldTemplates removes the templates of former installations, and those that a killed process did not finish. A

@@ -9,10 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"iter"
 	"os"
-	"path/filepath"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -24,11 +22,8 @@ const (
 	// firstLine names the format and its version.
 	firstLine = "cqrsflow accounts file 1"
 	// keyPurpose derives the key of the file from the setting identity.keys.
-	keyPurpose = "accounts file"
-	// temporarySuffix follows the name of a file while its successor is written. The name is fixed, so that the next
-	// backup removes the accounts that a killed process has left behind.
-	temporarySuffix = ".cqrsflow-unfinished"
-	maxLineBytes    = 64 << 20
+	keyPurpose   = "accounts file"
+	maxLineBytes = 64 << 20
 )
 
 // line is the content of each further line, which is encrypted separately. File, Number and IsLast reveal lines that
@@ -46,40 +41,9 @@ type Source func(visit func(accountdb.Batch) error) error
 // Replace creates or replaces a file, atomically and durably, with the mode 0600. After an error, the old file is
 // unchanged. Calls for the same path must not be concurrent. A .gitignore next to the file keeps it out of Git.
 func Replace(path string, keys secret.Keys, source Source) error {
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-
-	temporary := path + temporarySuffix
-	if err := safefile.GitIgnore(dir, filepath.Base(path), filepath.Base(temporary)); err != nil {
-		return err
-	}
-
-	if err := os.Remove(temporary); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-
-	out, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-
-	err = errors.Join(write(out, keys.Derive(keyPurpose), source), out.Sync(), out.Close())
-	if err == nil {
-		err = os.Rename(temporary, path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(temporary))
-	}
-
-	// Without this, a power failure could bring back the old file, with users who have been erased since.
-	folder, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-
-	return errors.Join(folder.Sync(), folder.Close())
+	return safefile.ReplaceSecret(path, func(out io.Writer) error {
+		return write(out, keys.Derive(keyPurpose), source)
+	})
 }
 
 func write(out io.Writer, keys secret.Keys, source Source) error {

@@ -3,15 +3,14 @@ package mail
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"io"
 	"net/mail"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
 // Outbox writes each mail to a separate file, for development. The files are named <time>-<random>.eml, and mail
@@ -50,27 +49,14 @@ func (o *Outbox) Send(ctx context.Context, m Message) error {
 		return fmt.Errorf("write a mail: %w", err)
 	}
 
-	tmp, err := os.CreateTemp(o.dir, ".mail-*") // mode 0600
+	name := now.UTC().Format("20060102T150405.000000000Z") + "-" + rand.Text()[:6] + ".eml"
+	err = safefile.Replace(filepath.Join(o.dir, name), ".mail-*", func(file *os.File) error {
+		_, err := msg.WriteTo(file)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("write a mail: %w: %w", event.ErrUnavailable, err)
 	}
 
-	name := now.UTC().Format("20060102T150405.000000000Z") + "-" + rand.Text()[:6] + ".eml"
-	if err := writeAndRename(tmp, msg, filepath.Join(o.dir, name)); err != nil {
-		_ = os.Remove(tmp.Name())
-		return fmt.Errorf("write a mail: %w: %w", event.ErrUnavailable, err)
-	}
-
 	return nil
-}
-
-// writeAndRename writes content to tmp, closes tmp, and renames the file to path.
-func writeAndRename(tmp *os.File, content io.WriterTo, path string) error {
-	_, writeErr := content.WriteTo(tmp)
-	closeErr := tmp.Close()
-	if err := errors.Join(writeErr, closeErr); err != nil {
-		return err
-	}
-
-	return os.Rename(tmp.Name(), path)
 }
