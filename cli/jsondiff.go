@@ -19,6 +19,14 @@ type jsonChange struct {
 // diffJSON returns the differences between two values, with object keys in sorted order. Objects and arrays that exist
 // in both values are compared element by element. Any other difference is one change. The result is never nil.
 func diffJSON(before, after any) []jsonChange {
+	// If the root object is new or removed, list each of its fields as a change.
+	if _, isObject := after.(map[string]any); isObject && before == nil {
+		before = map[string]any{}
+	}
+	if _, isObject := before.(map[string]any); isObject && after == nil {
+		after = map[string]any{}
+	}
+
 	out := []jsonChange{}
 	diffInto(&out, "", before, after)
 	return out
@@ -54,18 +62,6 @@ func diffInto(changes *[]jsonChange, path string, before, after any) {
 
 			return
 		}
-	case nil:
-		// If the root object is new, list each of its fields as a change.
-		if newValue, ok := after.(map[string]any); ok && path == "" {
-			diffInto(changes, path, map[string]any{}, newValue)
-			return
-		}
-	}
-
-	// If the root object was removed, list each of its fields as a change.
-	if _, ok := before.(map[string]any); ok && after == nil && path == "" {
-		diffInto(changes, path, before, map[string]any{})
-		return
 	}
 
 	*changes = append(*changes, jsonChange{path, before, after})

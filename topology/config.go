@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -61,19 +62,10 @@ type Config struct {
 
 // withDefaults returns a copy of the Config in which the zero fields have their default values.
 func (c Config) withDefaults() Config {
-	if c.Prefix == "" {
-		c.Prefix = DefaultPrefix
-	}
-	if c.Partitions == 0 {
-		c.Partitions = DefaultPartitions
-	}
-	if c.Replication == 0 {
-		c.Replication = DefaultReplication
-	}
-	if c.CommandRetention == 0 {
-		c.CommandRetention = DefaultCommandRetention
-	}
-
+	c.Prefix = cmp.Or(c.Prefix, DefaultPrefix)
+	c.Partitions = cmp.Or(c.Partitions, DefaultPartitions)
+	c.Replication = cmp.Or(c.Replication, DefaultReplication)
+	c.CommandRetention = cmp.Or(c.CommandRetention, DefaultCommandRetention)
 	return c
 }
 

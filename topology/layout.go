@@ -30,13 +30,8 @@ func (l Layout) includes(wanted Layout) bool {
 		return false
 	}
 
-	for _, member := range wanted.Members {
-		if !slices.Contains(l.Members, member) {
-			return false
-		}
-	}
-
-	return true
+	isMissing := func(member string) bool { return !slices.Contains(l.Members, member) }
+	return !slices.ContainsFunc(wanted.Members, isMissing)
 }
 
 func (l Layout) isBoundary() bool { return l.Members != nil }

@@ -7,7 +7,11 @@
 // The package is part of cqrsflow's implementation. Applications should not import it, and its API is not supported.
 package topology
 
-import "github.com/cqrsflow/cqrsflow/internal/model/wire"
+import (
+	"cmp"
+
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
+)
 
 // DefaultPrefix is the default prefix of the names of topics, groups and transactional IDs.
 const DefaultPrefix = wire.DefaultPrefix
@@ -29,10 +33,7 @@ type Topics struct {
 
 // TopicsOf returns the names of an aggregate type's topics. An empty prefix means DefaultPrefix.
 func TopicsOf(prefix, aggregate string) Topics {
-	if prefix == "" {
-		prefix = DefaultPrefix
-	}
-
+	prefix = cmp.Or(prefix, DefaultPrefix)
 	base := prefix + "." + aggregate + "."
 	return Topics{
 		Commands:    wire.CommandsTopic(prefix, aggregate),

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
@@ -69,10 +70,7 @@ func (g *Groups) run(c Running) {
 		return problem == "", problem
 	}
 	optional := func() bool { return c.Ready == nil || gate.IsPaused() || c.Optional() }
-	if c.Role == "" {
-		c.Role = string(c.Kind())
-	}
-
+	c.Role = cmp.Or(c.Role, string(c.Kind()))
 	g.env.Ops.RegisterConsumer(c.Role+"/"+c.Name(), ready, c.Waiting, optional)
 }
 

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 	"golang.org/x/term"
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
@@ -174,16 +175,4 @@ func formatRate(stats decor.Statistics, elapsed time.Duration) string {
 }
 
 // Count formats a number with commas between thousands.
-func Count(n int64) string {
-	text := strconv.FormatInt(n, 10)
-	signLength := 0
-	if n < 0 {
-		signLength = 1
-	}
-
-	for i := len(text) - 3; i > signLength; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-
-	return text
-}
+func Count(n int64) string { return message.NewPrinter(language.English).Sprint(n) }

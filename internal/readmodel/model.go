@@ -240,3 +240,13 @@ func checkMigrations(files fs.FS) error {
 
 	return nil
 }
+
+// MigrationsIn returns a folder of embedded migrations. It panics if the name of the folder is malformed.
+func MigrationsIn(files fs.FS, dir string) fs.FS {
+	migrations, err := fs.Sub(files, dir)
+	if err != nil {
+		panic(err)
+	}
+
+	return migrations
+}

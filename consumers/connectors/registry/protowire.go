@@ -5,6 +5,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
 // checkWireTypes returns an error if a field of a message, at any depth, is encoded as another type. proto.Unmarshal
@@ -33,7 +35,7 @@ func checkWireTypes(body []byte, message protoreflect.MessageDescriptor) error {
 func checkWireValue(value []byte, wireType protowire.Type, field protoreflect.FieldDescriptor) error {
 	isPacked := field.IsList() && field.Message() == nil && wireType == protowire.BytesType
 	switch {
-	case wireType != wireTypeOf(field.Kind()) && !isPacked:
+	case wireType != codec.WireTypeOf(field.Kind()) && !isPacked:
 		return fmt.Errorf("the body has another type than %s in the field %s", field.Kind(), field.FullName())
 	case field.Kind() == protoreflect.MessageKind:
 		content, _ := protowire.ConsumeBytes(value)
@@ -43,20 +45,5 @@ func checkWireValue(value []byte, wireType protowire.Type, field protoreflect.Fi
 		return checkWireTypes(content, field.Message())
 	default:
 		return nil
-	}
-}
-
-func wireTypeOf(kind protoreflect.Kind) protowire.Type {
-	switch kind {
-	case protoreflect.StringKind, protoreflect.BytesKind, protoreflect.MessageKind:
-		return protowire.BytesType
-	case protoreflect.GroupKind:
-		return protowire.StartGroupType
-	case protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind, protoreflect.FloatKind:
-		return protowire.Fixed32Type
-	case protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind, protoreflect.DoubleKind:
-		return protowire.Fixed64Type
-	default:
-		return protowire.VarintType
 	}
 }

@@ -50,14 +50,7 @@ func (Model) Name() string { return "history" }
 func (Model) SchemaVersion() int { return 9 }
 
 // Migrations returns the migrations that create the tables.
-func (Model) Migrations() fs.FS {
-	sub, err := fs.Sub(migrations, "migrations")
-	if err != nil {
-		panic(err) // the name is a constant
-	}
-
-	return sub
-}
+func (Model) Migrations() fs.FS { return readmodel.MigrationsIn(migrations, "migrations") }
 
 // Views returns the views history_events and history_outcomes, which contain the rows of one tenant, and the views
 // all_history_events and all_history_outcomes, which contain the rows of all tenants. These views leave out deleted

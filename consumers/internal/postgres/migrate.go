@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 
@@ -287,11 +288,7 @@ func (s catalog) markOf(projection string) string { return s.Mark() + " " + proj
 
 // viewNames returns the sorted names of the model's views.
 func viewNames(m readmodel.ReadModel) []string {
-	names := []string{} // nil would be NULL in a query
-	for view := range m.Views() {
-		names = append(names, view)
-	}
-
+	names := slices.AppendSeq([]string{}, maps.Keys(m.Views())) // nil would be NULL in a query
 	slices.Sort(names)
 	return names
 }

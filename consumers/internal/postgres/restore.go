@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -23,11 +24,7 @@ func (v *Versions) Restore(ctx context.Context) error {
 // requiredTables returns the tables that readers see, and the table of applied migrations. If one of them is missing,
 // the version must be recreated.
 func requiredTables(m readmodel.ReadModel) []string {
-	names := []string{"migrations"}
-	for _, table := range m.Views() {
-		names = append(names, table)
-	}
-
+	names := slices.AppendSeq([]string{"migrations"}, maps.Values(m.Views()))
 	slices.Sort(names)
 	return slices.Compact(names)
 }

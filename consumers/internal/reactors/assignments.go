@@ -1,6 +1,8 @@
 package reactors
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -130,12 +132,7 @@ func (s *assignments) havePassed(offsets map[topicPartition]int64) bool {
 func (s *assignments) all() []*assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := make([]*assignment, 0, len(s.byPartition))
-	for _, assigned := range s.byPartition {
-		out = append(out, assigned)
-	}
-
-	return out
+	return slices.Collect(maps.Values(s.byPartition))
 }
 
 // addCounts adds the numbers of the dead-lettered events to total.

@@ -34,14 +34,7 @@ func (m progress) Name() string { return m.name }
 
 func (progress) SchemaVersion() int { return 1 }
 
-func (progress) Migrations() fs.FS {
-	sub, err := fs.Sub(migrations, "migrations")
-	if err != nil {
-		panic(err) // the name is a constant of this package
-	}
-
-	return sub
-}
+func (progress) Migrations() fs.FS { return readmodel.MigrationsIn(migrations, "migrations") }
 
 func (progress) Views() map[string]string { return nil }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 )
 
 // header is the value of cqrs-auth:
@@ -74,7 +75,7 @@ func parse(value []byte) (header, error) {
 
 	parts := strings.Split(string(value), ";")
 	if parts[0] != version {
-		return malformed(fmt.Sprintf("it begins with %q; this version reads %s", clip(parts[0]), version))
+		return malformed(fmt.Sprintf("it begins with %q; this version reads %s", bounded.Clip(parts[0]), version))
 	}
 
 	var tenant string

@@ -1,6 +1,7 @@
 package signature
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"strconv"
@@ -52,10 +53,7 @@ type Message struct {
 // MessageOf returns the signed parts of a command, for signing or for verification. An empty content type means
 // application/json.
 func MessageOf(topic string, c *wire.Command, contentType string, body []byte) Message {
-	if contentType == "" {
-		contentType = "application/json"
-	}
-
+	contentType = cmp.Or(contentType, "application/json")
 	return Message{
 		Topic: topic, CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
 		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline,

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 )
 
 // These limits keep the header cqrs-auth within MaxHeader bytes.
@@ -21,7 +22,7 @@ const (
 func checkPrincipal(p principal.Principal) error {
 	if p.Kind != principal.User && p.Kind != principal.Service {
 		return fmt.Errorf("%w: the principal's kind is %q; it must be user or service",
-			event.ErrInvalid, clip(string(p.Kind)))
+			event.ErrInvalid, bounded.Clip(string(p.Kind)))
 	}
 
 	if err := event.CheckStreamID(p.ID); err != nil {
@@ -48,7 +49,7 @@ func checkPrincipal(p principal.Principal) error {
 	for i, r := range p.Roles {
 		if !isRole(r) {
 			return fmt.Errorf("%w: the role %q of %s needs 1 to %d characters of a-z 0-9 _ -",
-				event.ErrInvalid, clip(r), p, MaxRole)
+				event.ErrInvalid, bounded.Clip(r), p, MaxRole)
 		}
 
 		if i > 0 && p.Roles[i-1] >= r {
@@ -69,13 +70,4 @@ func isRole(r string) bool {
 	}
 
 	return r != "" && len(r) <= MaxRole
-}
-
-// clip shortens untrusted text for an error message.
-func clip(s string) string {
-	if len(s) > 64 {
-		return s[:64] + "…"
-	}
-
-	return s
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
@@ -141,7 +142,7 @@ func (r *Remote) Key(ctx context.Context, id string) (crypto.PublicKey, error) {
 
 	if key == nil {
 		location := secret.RedactURL(r.cfg.URL + r.cfg.Issuer)
-		return nil, fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, truncate(id), location)
+		return nil, fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, bounded.Clip(id), location)
 	}
 
 	return key, nil
@@ -282,7 +283,7 @@ func (r *Remote) discover(ctx context.Context, metadata *Metadata) error {
 		return fmt.Errorf("the discovery document is not JSON: %w", err)
 	}
 	if metadata.Issuer != r.cfg.Issuer { // the keys belong to another issuer, or the setting is wrong
-		return fmt.Errorf("according to the discovery document, the issuer is %q", truncate(metadata.Issuer))
+		return fmt.Errorf("according to the discovery document, the issuer is %q", bounded.Clip(metadata.Issuer))
 	}
 
 	if _, err := r.cfg.check(metadata.KeysURL); err != nil {

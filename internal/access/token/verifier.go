@@ -17,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
@@ -41,7 +42,7 @@ func (s *KeySet) Key(_ context.Context, id string) (crypto.PublicKey, error) {
 		return key, nil
 	}
 
-	return nil, fmt.Errorf("%w: no key %q", event.ErrNotFound, truncate(id))
+	return nil, fmt.Errorf("%w: no key %q", event.ErrNotFound, bounded.Clip(id))
 }
 
 // Key implements Source.
@@ -133,7 +134,7 @@ func (v *Verifier) findKey(ctx context.Context, issuer, id string) (crypto.Publi
 	key, err := v.issuers[issuer].keys.Key(ctx, id)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
-		return nil, reject("%s has no key %q", issuer, truncate(id))
+		return nil, reject("%s has no key %q", issuer, bounded.Clip(id))
 	case err != nil:
 		return nil, fmt.Errorf("key of an access token: %w", err)
 	}
@@ -151,7 +152,7 @@ func (v *Verifier) parse(ctx context.Context, token string) (*verifiedToken, err
 	issuerName, _ := rawClaims["iss"].(string) // not verified yet: it only selects the keys
 	issuer, ok := v.issuers[issuerName]
 	if !ok {
-		return nil, fmt.Errorf("%w: %w: %q", ErrRejected, authn.ErrUnknownIssuer, truncate(issuerName))
+		return nil, fmt.Errorf("%w: %w: %q", ErrRejected, authn.ErrUnknownIssuer, bounded.Clip(issuerName))
 	}
 
 	key, err := v.findKey(ctx, issuerName, head.KeyID)
@@ -317,14 +318,4 @@ func isInvalidTokenChar(r rune) bool {
 // reject returns an error that wraps ErrRejected, with a reason that the client may learn.
 func reject(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrRejected, authn.Reason(fmt.Sprintf(format, args...)))
-}
-
-// truncate shortens untrusted text for an error message.
-func truncate(s string) string {
-	const maxBytes = 64
-	if len(s) > maxBytes {
-		return s[:maxBytes] + "…"
-	}
-
-	return s
 }

@@ -70,16 +70,7 @@ func decodeKey(text string) ([]byte, error) {
 
 // isKeyID reports whether id consists of 1 to MaxKeyID of the characters a-z, 0-9 and "-".
 func isKeyID(id string) bool {
-	for i := range len(id) {
-		c := id[i]
-		isLetter := c >= 'a' && c <= 'z'
-		isDigit := c >= '0' && c <= '9'
-		if !isLetter && !isDigit && c != '-' {
-			return false
-		}
-	}
-
-	return id != "" && len(id) <= MaxKeyID
+	return id != "" && len(id) <= MaxKeyID && strings.Trim(id, "abcdefghijklmnopqrstuvwxyz0123456789-") == ""
 }
 
 // Generate returns a random key, for tests and for development on one machine.

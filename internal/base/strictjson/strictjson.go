@@ -30,8 +30,7 @@ func Decode(data []byte, target any) error {
 		return ErrTrailingData
 	}
 
-	const outermost = true
-	if err := checkUniqueKeys(json.NewDecoder(bytes.NewReader(data)), outermost); err != nil {
+	if err := checkUniqueKeys(data); err != nil {
 		return err
 	}
 
@@ -62,46 +61,29 @@ func CheckUnicode(data []byte) error {
 // checkUniqueKeys reads a valid JSON value, and returns an error if any object in it has a duplicate key. Keys of the
 // outermost object are compared without regard to case, because encoding/json matches struct fields that way. Nested
 // objects can be maps, so their keys are compared exactly.
-func checkUniqueKeys(decoder *json.Decoder, outermost bool) error {
-	decoder.UseNumber()
-	firstToken, err := decoder.Token()
-	if err != nil {
-		return err
-	}
-
-	if _, isObjectOrArray := firstToken.(json.Delim); !isObjectOrArray {
-		return nil
-	}
-
-	seen := map[string]bool{}
-	for decoder.More() {
-		if firstToken == json.Delim('{') {
-			token, err := decoder.Token()
-			if err != nil {
-				return err
-			}
-
-			key, _ := token.(string)
-			if outermost {
-				// Converting twice also unifies letters with two lower-case forms, such as s and ſ.
-				key = strings.ToLower(strings.ToUpper(key))
-			}
-
-			if seen[key] {
-				return &DuplicateError{Key: token.(string)}
-			}
-
-			seen[key] = true
+func checkUniqueKeys(data []byte) error {
+	decoder := jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowInvalidUTF8(true))
+	outermostKeys := map[string]bool{}
+	for {
+		token, err := decoder.ReadToken()
+		if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
+			return &DuplicateError{Key: syntax.JSONPointer.LastToken()}
 		}
-
-		const valueIsOutermost = false
-		if err := checkUniqueKeys(decoder, valueIsOutermost); err != nil {
+		if err != nil || decoder.StackDepth() == 0 {
 			return err
 		}
-	}
 
-	_, err = decoder.Token() // the closing bracket or brace
-	return err
+		kind, tokens := decoder.StackIndex(1)
+		if isOutermostKey := decoder.StackDepth() == 1 && kind == '{' && tokens%2 == 1; isOutermostKey {
+			// Converting twice also unifies letters with two lower-case forms, such as s and ſ.
+			key := strings.ToLower(strings.ToUpper(token.String()))
+			if outermostKeys[key] {
+				return &DuplicateError{Key: token.String()}
+			}
+
+			outermostKeys[key] = true
+		}
+	}
 }
 
 // DuplicateError reports a key that occurs twice in an object.

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
@@ -56,7 +57,7 @@ func addressOf(logName string, isBoundary bool, key, subject []byte, names *Name
 			address.Aggregate = names.intern([]byte(printable(aggregate, maxName)))
 		} else {
 			err = fmt.Errorf("%w: the header ce_subject is %q; in the boundary %s it must name the aggregate type "+
-				"and the stream, such as order/o-1", event.ErrMalformed, clip(subject), logName)
+				"and the stream, such as order/o-1", event.ErrMalformed, bounded.Clip(subject), logName)
 		}
 
 		tenant, partitionKey, isKeyed = bytes.Cut(key, []byte("/"))
@@ -86,7 +87,7 @@ func addressOf(logName string, isBoundary bool, key, subject []byte, names *Name
 	address.Stream = event.StreamID(streamID)
 	if err == nil && isKeyed && unsafeString(partitionKey) != string(address.Stream.PartitionKey()) {
 		err = fmt.Errorf("%w: the record's key is %q; for %s it must be %s in a keyed boundary, and otherwise %s",
-			event.ErrMalformed, clip(key), address, wire.RecordKey(address, true), wire.RecordKey(address, false))
+			event.ErrMalformed, bounded.Clip(key), address, wire.RecordKey(address, true), wire.RecordKey(address, false))
 	}
 
 	return address, err

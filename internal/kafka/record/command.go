@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -98,7 +99,7 @@ func ParseCommand(
 	// Only the first problem is reported, but parsing continues.
 	malformed := func(header string, value []byte, want string) {
 		if err == nil {
-			err = fmt.Errorf("%w: header %s is %q; it must be %s", event.ErrMalformed, header, clip(value), want)
+			err = fmt.Errorf("%w: header %s is %q; it must be %s", event.ErrMalformed, header, bounded.Clip(value), want)
 		}
 	}
 	if len(rec.Headers) > commandbatch.MaxHeaders {
@@ -349,16 +350,6 @@ const maxText = 256
 
 // maxAwaitedEvents is the length, in bytes, above which a list of awaited events is ignored.
 const maxAwaitedEvents = 1024
-
-// clip shortens a value for an error message.
-func clip(b []byte) string {
-	const limit = 64
-	if len(b) > limit {
-		return string(b[:limit]) + "…"
-	}
-
-	return string(b)
-}
 
 // CommandType returns the type of a command without validating it. The result aliases the record.
 func CommandType(r *kgo.Record) []byte { return header(r, hType) }

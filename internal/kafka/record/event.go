@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
@@ -137,7 +138,7 @@ func ParseEvent(rec *kgo.Record, logName string, names *Names, env *event.Envelo
 		}
 
 		if !ok {
-			return foreignError(fmt.Sprintf("header %s is %q", hdr.Key, clip(hdr.Value)))
+			return foreignError(fmt.Sprintf("header %s is %q", hdr.Key, bounded.Clip(hdr.Value)))
 		}
 	}
 
@@ -158,7 +159,7 @@ func ParseEvent(rec *kgo.Record, logName string, names *Names, env *event.Envelo
 	env.Data = rec.Value
 	var buf [maxsize.StreamID + maxNumber + 1]byte
 	if want := wire.AppendEventID(buf[:0], env.Stream, env.Version); string(want) != unsafeString(eventID) {
-		return foreignError(fmt.Sprintf("header ce_id is %q", clip(eventID)))
+		return foreignError(fmt.Sprintf("header ce_id is %q", bounded.Clip(eventID)))
 	}
 	if env.Time.IsZero() {
 		env.Time = env.RecordedTime

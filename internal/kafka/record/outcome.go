@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
@@ -288,7 +289,7 @@ func CheckOutcome(rec *kgo.Record, names *Names) (CheckedOutcome, error) {
 		}
 
 		if !ok {
-			return foreignError(fmt.Sprintf("header %s is %q", hdr.Key, clip(hdr.Value)))
+			return foreignError(fmt.Sprintf("header %s is %q", hdr.Key, bounded.Clip(hdr.Value)))
 		}
 	}
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 // EncodedField is one occurrence of a field in the protobuf encoding of a message. Reading the encoding takes a
@@ -95,4 +96,20 @@ func DecodeTimestamp(data []byte) (seconds int64, nanos int32) {
 	}
 
 	return seconds, nanos
+}
+
+// WireTypeOf returns the wire type of a single value of a kind.
+func WireTypeOf(kind protoreflect.Kind) protowire.Type {
+	switch kind {
+	case protoreflect.StringKind, protoreflect.BytesKind, protoreflect.MessageKind:
+		return protowire.BytesType
+	case protoreflect.GroupKind:
+		return protowire.StartGroupType
+	case protoreflect.FloatKind, protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind:
+		return protowire.Fixed32Type
+	case protoreflect.DoubleKind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
+		return protowire.Fixed64Type
+	default:
+		return protowire.VarintType
+	}
 }

@@ -68,7 +68,7 @@ func newJSONField(declared protoreflect.FieldDescriptor) *jsonField {
 		name:     declared.JSONName(),
 		position: declared.Index(),
 		kind:     declared.Kind(),
-		wireType: wireTypeOf(declared.Kind()),
+		wireType: WireTypeOf(declared.Kind()),
 		isList:   declared.IsList(),
 		isMap:    declared.IsMap(),
 	}
@@ -87,21 +87,6 @@ func newJSONField(declared protoreflect.FieldDescriptor) *jsonField {
 	}
 
 	return field
-}
-
-func wireTypeOf(kind protoreflect.Kind) protowire.Type {
-	switch kind {
-	case protoreflect.StringKind, protoreflect.BytesKind, protoreflect.MessageKind:
-		return protowire.BytesType
-	case protoreflect.GroupKind:
-		return protowire.StartGroupType
-	case protoreflect.FloatKind, protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind:
-		return protowire.Fixed32Type
-	case protoreflect.DoubleKind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
-		return protowire.Fixed64Type
-	default:
-		return protowire.VarintType
-	}
 }
 
 // accepts reports whether a value with a wire type belongs to the field. Any other value with its number is an unknown

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 )
 
 // maxTerm is the maximum length of a term, in runes. Longer words are truncated, in texts and queries alike.
@@ -299,7 +301,7 @@ func classify(r rune) class {
 // If ascii is true, the word contains only ASCII characters, and needs only lower case.
 func normalize(text string, ascii bool) string {
 	if ascii {
-		return truncate(strings.ToLower(text))
+		return bounded.Runes(strings.ToLower(text), maxTerm)
 	}
 
 	text = norm.NFKD.String(text)
@@ -315,7 +317,7 @@ func normalize(text string, ascii bool) string {
 
 		return r
 	}, text)
-	return truncate(fold(text))
+	return bounded.Runes(fold(text), maxTerm)
 }
 
 // isOptionalMark reports whether r is a mark that can be left out without changing the word. These marks are accents,
@@ -378,23 +380,6 @@ var plainLetters = strings.NewReplacer(
 func fold(s string) string {
 	// A Caser must not be shared between goroutines; creating one is cheap.
 	return norm.NFC.String(cases.Fold().String(plainLetters.Replace(s)))
-}
-
-// truncate shortens a term to maxTerm runes.
-func truncate(s string) string {
-	if len(s) <= maxTerm {
-		return s
-	}
-
-	n := 0
-	for i := range s {
-		n++
-		if n > maxTerm {
-			return s[:i]
-		}
-	}
-
-	return s
 }
 
 // Terms returns the terms of a text.

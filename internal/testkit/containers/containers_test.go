@@ -301,8 +301,3 @@ func TestWithoutDocker(t *testing.T) {
 		require.Contains(t, string(out), "Docker is unavailable: nobody there")
 	}
 }
-
-func TestDemultiplex(t *testing.T) {
-	raw := "\x01\x00\x00\x00\x00\x00\x00\x03abc\x02\x00\x00\x00\x00\x00\x00\x02de\x01\x00\x00\x00\x00\x00\x00\x09cut"
-	require.Equal(t, "abcdecut", demultiplex([]byte(raw)))
-}

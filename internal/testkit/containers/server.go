@@ -3,15 +3,14 @@ package containers
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
@@ -117,27 +116,12 @@ func (s *Server) readLogs(ctx context.Context, lines string) string {
 		return fmt.Sprintf("no log: %v", err)
 	}
 	defer out.Close()
-	raw, err := io.ReadAll(out)
-	if err != nil {
+	var text strings.Builder
+	if _, err := stdcopy.StdCopy(&text, &text, out); err != nil {
 		return fmt.Sprintf("no log: %v", err)
 	}
 
-	return demultiplex(raw)
-}
-
-// demultiplex removes the 8-byte headers of Docker's stream, which contain a type and a big-endian length.
-func demultiplex(raw []byte) string {
-	const lengthOffset, headerBytes = 4, 8
-	var b strings.Builder
-	for len(raw) >= headerBytes {
-		n := int(binary.BigEndian.Uint32(raw[lengthOffset:headerBytes]))
-		raw = raw[headerBytes:]
-		n = min(n, len(raw))
-		b.Write(raw[:n])
-		raw = raw[n:]
-	}
-
-	return b.String()
+	return text.String()
 }
 
 func (s *Server) wrapError(action string, err error) error {

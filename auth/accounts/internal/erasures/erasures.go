@@ -12,7 +12,6 @@ package erasures
 
 import (
 	"embed"
-	"io/fs"
 
 	"github.com/jackc/pgx/v5"
 
@@ -33,11 +32,7 @@ const Name = "erasures"
 
 // Spec specifies the projection "erasures". The schema of the accounts must exist.
 func Spec(names pg.Names) projection.Spec {
-	files, err := fs.Sub(migrations, "migrations")
-	if err != nil {
-		panic(err) // the name is a constant
-	}
-
+	files := readmodel.MigrationsIn(migrations, "migrations")
 	return projection.Spec{Name: Name, SchemaVersion: 1, Migrations: files, On: []projection.Handler{
 		projection.On(func(q *pgx.Batch, e *event.Recorded, body *userv1.UserErased) {
 			q.Queue(`INSERT INTO erasures (user_id, recorded_at) VALUES ($1, $2)`,

@@ -66,14 +66,8 @@ func normaliseRecovery(code string) (string, bool) {
 
 		return r
 	}, code)
-	if len(code) != recoveryLen {
+	if len(code) != recoveryLen || strings.Trim(code, alphabet) != "" {
 		return "", false
-	}
-
-	for i := range len(code) {
-		if strings.IndexByte(alphabet, code[i]) < 0 {
-			return "", false
-		}
 	}
 
 	return code, true

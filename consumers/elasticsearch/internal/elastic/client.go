@@ -2,6 +2,7 @@ package elastic
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -48,13 +49,8 @@ var prefixPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,80}$`)
 
 // withDefaults sets the defaults, and then checks the configuration.
 func (c Config) withDefaults() (Config, error) {
-	if c.Prefix == "" {
-		c.Prefix = "cqrsflow"
-	}
-	if c.Timeout == 0 {
-		c.Timeout = 30 * time.Second
-	}
-
+	c.Prefix = cmp.Or(c.Prefix, "cqrsflow")
+	c.Timeout = cmp.Or(c.Timeout, 30*time.Second)
 	invalid := func(field, value, expected string) (Config, error) {
 		return c, fmt.Errorf("%w: Elasticsearch: %s is %s; it must be %s", event.ErrConfig, field, value, expected)
 	}

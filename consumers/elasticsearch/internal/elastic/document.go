@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
@@ -161,20 +162,7 @@ func Term(text string) string {
 	}
 
 	sum := sha256.Sum256([]byte(text))
-	return truncate(text) + fmt.Sprintf("#%x", sum[:8])
-}
-
-// truncate returns the beginning of a long text, as SQL indexes it.
-func truncate(text string) string {
-	n := 0
-	for i := range text {
-		n++
-		if n > maxTerm {
-			return text[:i]
-		}
-	}
-
-	return text
+	return bounded.Runes(text, maxTerm) + fmt.Sprintf("#%x", sum[:8])
 }
 
 // NaN is the value that represents NaN in the index. parseFloat keeps all real numbers below this value.

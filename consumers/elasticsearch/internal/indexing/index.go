@@ -184,14 +184,7 @@ func (x Index) Declares() string {
 }
 
 // Migrations returns the migration that creates the PostgreSQL table in which the name of the index is recorded.
-func (x Index) Migrations() fs.FS {
-	sub, err := fs.Sub(migrations, "migrations")
-	if err != nil {
-		panic(err) // the name is a constant of this package
-	}
-
-	return sub
-}
+func (x Index) Migrations() fs.FS { return readmodel.MigrationsIn(migrations, "migrations") }
 
 // Views returns the SQL view of that table. Searches read the view to find the active index.
 func (x Index) Views() map[string]string { return map[string]string{x.Name(): "documents"} }

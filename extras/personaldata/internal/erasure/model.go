@@ -65,14 +65,7 @@ func (model) SchemaVersion() int { return 1 }
 
 func (model) Parallel() bool { return true }
 
-func (model) Migrations() fs.FS {
-	files, err := fs.Sub(migrations, "migrations")
-	if err != nil {
-		panic(err) // the name is a constant
-	}
-
-	return files
-}
+func (model) Migrations() fs.FS { return readmodel.MigrationsIn(migrations, "migrations") }
 
 func (model) Views() map[string]string {
 	return map[string]string{

@@ -7,20 +7,16 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
+
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/stats"
 )
 
 // The functions below format numbers, times and findings for the table and the page.
 
 // formatCount formats a number with commas between thousands.
-func formatCount(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-
-	return s
-}
+func formatCount(n int64) string { return message.NewPrinter(language.English).Sprint(n) }
 
 // formatPercent formats a share as a percentage. Tiny shares keep two significant digits, so they do not appear as 0.
 func formatPercent(v float64) string {

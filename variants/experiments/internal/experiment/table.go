@@ -8,13 +8,15 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
 
 // WriteTable prints the report as text: the verdict and its reasons, followed by the numbers.
 func (r *Report) WriteTable(w io.Writer) error {
 	fmt.Fprintf(w, "%s: %s\n", r.Experiment, r.period())
 	if r.Plan.Hypothesis != "" {
-		fmt.Fprintln(w, "Hypothesis:", oneLine(r.Plan.Hypothesis)) // Without the label, it could be a verdict.
+		fmt.Fprintln(w, "Hypothesis:", terminal.OneLine(r.Plan.Hypothesis)) // Without the label, it could be a verdict.
 	}
 
 	fmt.Fprintf(w, "\n%s: %s\n", r.Verdict, r.Summary)
@@ -76,10 +78,8 @@ func (r *Report) period() string {
 	}
 
 	period := fmt.Sprintf("ran from %s to %s. %s", formatTime(r.StartedAt), formatTime(r.StoppedAt), r.StopReason)
-	return oneLine(period) // A line break in the reason could imitate a verdict.
+	return terminal.OneLine(period) // A line break in the reason could imitate a verdict.
 }
-
-func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 func formatTime(t *time.Time) string { return t.UTC().Format("2006-01-02 15:04:05Z") }
 

@@ -57,12 +57,7 @@ func (Model) SchemaVersion() int { return 2 }
 
 // Migrations returns the migrations that create the tables.
 func (Model) Migrations() fs.FS {
-	sub, err := fs.Sub(migrations, "migrations/experiments_v2")
-	if err != nil {
-		panic(err) // the name is a constant of this package
-	}
-
-	return sub
+	return readmodel.MigrationsIn(migrations, "migrations/experiments_v2")
 }
 
 // Views returns the views through which queries read the tables. Each view has the name of its table.
