@@ -226,10 +226,7 @@ func (r jobReader) readRecord(ctx context.Context, topic string, at event.Positi
 	defer client.Close()
 
 	admin := kadm.NewClient(client)
-	ends, err := admin.ListEndOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := kafkaclient.Complete(admin.ListEndOffsets(ctx, topic))
 
 	_, hasPartition := ends.Lookup(topic, at.Partition)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) || (err == nil && !hasPartition) {

@@ -73,7 +73,7 @@ func (c *recoverCmd) Run(env *cmdline.Env) (err error) {
 		return err
 	}
 
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return err
 	}

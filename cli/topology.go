@@ -45,7 +45,7 @@ func (f *topologyFlags) open(
 		return nil, nil, nil, err
 	}
 
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return nil, nil, nil, err
 	}

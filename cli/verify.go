@@ -200,7 +200,7 @@ func (v *verifier) verifyLogs() {
 }
 
 func (v *verifier) audit() (*audit.Report, error) {
-	client, err := cmdline.Kafka(v.settings)
+	client, err := v.settings.Kafka.NewClient()
 	if err != nil {
 		return nil, err
 	}
@@ -335,7 +335,7 @@ func (v *verifier) verifyIndexes() {
 // mayBeInUse is false if no process updates a version. It tells a system that has stopped using Elasticsearch from an
 // operator who has omitted its URL.
 func (v *verifier) mayBeInUse(version consumerserver.StoredVersion) bool {
-	client, err := cmdline.Kafka(v.settings)
+	client, err := v.settings.Kafka.NewClient()
 	if err != nil {
 		return true
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -95,7 +96,7 @@ func (s *System) releaseServers() (err error) {
 }
 
 func (s *System) deleteFromKafka(ctx context.Context) error {
-	client, err := s.newKafkaClient()
+	client, err := s.settings.Kafka.NewClient(kgo.ProducerLinger(0))
 	if err != nil {
 		return err
 	}

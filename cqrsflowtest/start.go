@@ -17,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -137,17 +136,8 @@ func (s *System) run(application *cqrsflow.App) (err error) {
 	settings := s.settings
 	s.PostgresURL = settings.Postgres.URL
 	s.Broker = settings.Kafka.Brokers[0]
-	s.kafka, err = s.newKafkaClient()
+	s.kafka, err = s.settings.Kafka.NewClient(kgo.ProducerLinger(0))
 	return err
-}
-
-func (s *System) newKafkaClient() (*kgo.Client, error) {
-	options, err := s.settings.Kafka.Options()
-	if err != nil {
-		return nil, err
-	}
-
-	return kafkaclient.New(append(options, kgo.ProducerLinger(0))...)
 }
 
 // close ends as much of the system as has started, and removes its data.

@@ -82,7 +82,7 @@ func (c *userRestoreCmd) Run(env *cmdline.Env) (err error) {
 		return err
 	}
 
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
@@ -145,12 +144,7 @@ func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) 
 		return program.Diagnosis{}, nil
 	}
 
-	options, err := settings.Kafka.Options()
-	if err != nil {
-		return diagnosis, err
-	}
-
-	client, err := kafkaclient.New(options...)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return diagnosis, err
 	}

@@ -29,7 +29,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
@@ -250,12 +249,7 @@ func (s *servers) resetFeatures(ctx context.Context, prog *program.Program) erro
 // checkPrefix returns an error if all topics have another prefix. The read models in the same data directory were
 // built from those topics, so their log would appear to be lost.
 func checkPrefix(ctx context.Context, cfg *config.Settings) error {
-	opts, err := cfg.Kafka.Options()
-	if err != nil {
-		return err
-	}
-
-	client, err := kafkaclient.New(opts...)
+	client, err := cfg.Kafka.NewClient()
 	if err != nil {
 		return err
 	}

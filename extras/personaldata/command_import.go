@@ -32,7 +32,7 @@ func (c *importKeysCmd) Run(env *cmdline.Env) (err error) {
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return err
 	}

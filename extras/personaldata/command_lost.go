@@ -78,7 +78,7 @@ func (c *declareLostCmd) find(
 		return keystore.ScanResult{}, cmdline.UsageError{Err: err}
 	}
 
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return keystore.ScanResult{}, err
 	}

@@ -63,7 +63,7 @@ func (c *Command) send(env *cmdline.Env, checked *Checked, system System, displa
 	if system.Kafka, err = system.Settings.Kafka.Options(); err != nil {
 		return err
 	}
-	if system.Client, err = cmdline.Kafka(system.Settings); err != nil {
+	if system.Client, err = system.Settings.Kafka.NewClient(); err != nil {
 		return err
 	}
 	defer system.Client.Close()

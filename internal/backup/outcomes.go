@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"iter"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,16 +17,12 @@ func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[wire.Ou
 	return func(yield func(wire.Outcome, error) bool) {
 		var names record.Names
 		span := partitionlog.Span{Topic: c.topics(c.Log).Outcomes, Partition: c.Partition, From: from, To: to}
-		err := partitionlog.Read(ctx, c.client, span, nil, func(r *kgo.Record) error {
+		_, err := partitionlog.Find(ctx, c.client, span, func(r *kgo.Record) bool {
 			// A record that cannot be parsed was not written by a processor, so it is skipped.
 			outcome, err := record.ParseOutcome(r, c.Log, &names)
-			if err == nil && !yield(outcome, nil) {
-				return errStopReading
-			}
-
-			return nil
+			return err == nil && !yield(outcome, nil)
 		})
-		if err != nil && !errors.Is(err, errStopReading) {
+		if err != nil {
 			yield(wire.Outcome{}, err)
 		}
 	}

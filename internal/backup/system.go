@@ -115,21 +115,12 @@ func (s *system) listOffsets(
 		topics = append(topics, names.Commands, names.Events, names.Outcomes)
 	}
 
-	listed, err := requireAll(list(ctx, topics...))
+	listed, err := kafkaclient.Complete(list(ctx, topics...))
 	if err != nil {
 		return offsets{}, fmt.Errorf("%w: list the offsets of the topics: %w", event.ErrUnavailable, err)
 	}
 
 	return offsets{listed}, nil
-}
-
-// requireAll wraps a call of the admin client, and turns the error of any partition into an error of the call.
-func requireAll[T interface{ Error() error }](responses T, err error) (T, error) {
-	if err != nil {
-		return responses, err
-	}
-
-	return responses, responses.Error()
 }
 
 // dedupWindowStart returns the start of the deduplication window. Processors do not recognize repeats of earlier

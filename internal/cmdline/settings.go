@@ -8,13 +8,11 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Settings are a subcommand's flags for the settings that it uses.
@@ -135,14 +133,4 @@ func (s *Settings) Find(env *Env, subcommandName string, keys ...string) (*confi
 	}
 
 	return settings, nil
-}
-
-// Kafka returns a client for the configured brokers. The caller must close it.
-func Kafka(settings *config.Settings) (*kgo.Client, error) {
-	opts, err := settings.Kafka.Options()
-	if err != nil {
-		return nil, err
-	}
-
-	return kafkaclient.New(opts...)
 }

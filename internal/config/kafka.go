@@ -50,6 +50,16 @@ func (k *Kafka) Options() ([]kgo.Opt, error) {
 	return append(opts, k.CustomOptions...), nil
 }
 
+// NewClient returns a client with the Options, and with further ones. The caller must close it.
+func (k *Kafka) NewClient(more ...kgo.Opt) (*kgo.Client, error) {
+	options, err := k.Options()
+	if err != nil {
+		return nil, err
+	}
+
+	return kafkaclient.New(append(options, more...)...)
+}
+
 // setCustomOptions stores the application's client options, and the brokers that these options name. It rejects options
 // that would change how cqrsflow's clients consume or produce.
 func (k *Kafka) setCustomOptions(custom []kgo.Opt) error {

@@ -41,10 +41,7 @@ func (l *Log) readEvents(ctx context.Context, address event.Address, key string)
 		return nil, fmt.Errorf("read %s: %w", topic, err)
 	}
 	defer client.Close()
-	ends, err := kadm.NewClient(client).ListCommittedOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := kafkaclient.Complete(kadm.NewClient(client).ListCommittedOffsets(ctx, topic))
 	if err != nil {
 		return nil, fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err)
 	}

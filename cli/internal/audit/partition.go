@@ -187,22 +187,16 @@ func (a *partitionAudit) checkEvent(logged *event.Envelope) {
 	}
 }
 
-// errStopped ends a read whose results are no longer needed.
-var errStopped = errors.New("the iteration has ended")
-
 // readOutcomes iterates over the outcomes from an offset on.
 func (a *partitionAudit) readOutcomes(ctx context.Context, from int64) iter.Seq2[*wire.Outcome, error] {
 	return func(yield func(*wire.Outcome, error) bool) {
 		var names record.Names
 		span := a.source.Span(a.source.Topics.Outcomes, from)
-		err := partitionlog.Read(ctx, a.source.Client, span, nil, func(rec *kgo.Record) error {
-			if outcome, err := record.ParseOutcome(rec, a.source.Log, &names); err == nil && !yield(&outcome, nil) {
-				return errStopped
-			}
-
-			return nil
+		_, err := partitionlog.Find(ctx, a.source.Client, span, func(rec *kgo.Record) bool {
+			outcome, err := record.ParseOutcome(rec, a.source.Log, &names)
+			return err == nil && !yield(&outcome, nil)
 		})
-		if err != nil && !errors.Is(err, errStopped) {
+		if err != nil {
 			yield(nil, err)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -28,7 +27,7 @@ func doctor(ctx context.Context, prog *program.Program, settings *config.Setting
 		return program.Diagnosis{}, nil
 	}
 
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return diagnosis, err
 	}

@@ -57,12 +57,7 @@ func (c *readCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	options, err := settings.Kafka.Options()
-	if err != nil {
-		return err
-	}
-
-	client, err := kafkaclient.New(options...)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return err
 	}
@@ -110,10 +105,7 @@ type topicPrinter struct {
 // printNew prints the records that have been committed since the last call.
 func (p *topicPrinter) printNew(ctx context.Context, w io.Writer) error {
 	topic := p.spec.Topic
-	ends, err := kadm.NewClient(p.client).ListCommittedOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := kafkaclient.Complete(kadm.NewClient(p.client).ListCommittedOffsets(ctx, topic))
 	if err != nil {
 		return fmt.Errorf("%w: list the offsets of %s: %w", event.ErrUnavailable, topic, err)
 	}

@@ -34,10 +34,7 @@ func (r *Reactor) countTargetPartitions(ctx context.Context) (map[string]int32, 
 	counts := map[string]int32{}
 	for _, target := range r.cfg.Targets {
 		topic := topology.TopicsOf(r.cfg.Prefix, target).Commands
-		details, err := r.admin.ListTopics(ctx, topic)
-		if err == nil {
-			err = details.Error()
-		}
+		details, err := kafkaclient.Complete(r.admin.ListTopics(ctx, topic))
 
 		n := len(details[topic].Partitions)
 		if err == nil && n == 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -37,21 +38,13 @@ func (r *Reactor) readLogState(ctx context.Context, topics []string) (state logS
 	unavailable := func(err error) error {
 		return fmt.Errorf("%w: %s: its topics: %w", event.ErrUnavailable, r, err)
 	}
-	details, err := r.admin.ListTopics(ctx, topics...)
+	details, err := kafkaclient.Complete(r.admin.ListTopics(ctx, topics...))
 	if err != nil {
 		return state, unavailable(err)
 	}
 
-	if err := details.Error(); err != nil {
-		return state, unavailable(err)
-	}
-
-	state.ends, err = r.admin.ListEndOffsets(ctx, topics...)
+	state.ends, err = kafkaclient.Complete(r.admin.ListEndOffsets(ctx, topics...))
 	if err != nil {
-		return state, unavailable(err)
-	}
-
-	if err := state.ends.Error(); err != nil {
 		return state, unavailable(err)
 	}
 

@@ -31,10 +31,7 @@ func (r *Reactor) awaitTransactions(ctx context.Context, partitions map[topicPar
 
 	for log := range setOf(slices.AppendSeq(slices.Clone(r.cfg.Targets), maps.Keys(r.wants))) {
 		topic := topology.TopicsOf(r.cfg.Prefix, log).DeadLetters
-		ends, err := r.admin.ListEndOffsets(ctx, topic)
-		if err == nil {
-			err = ends.Error()
-		}
+		ends, err := kafkaclient.Complete(r.admin.ListEndOffsets(ctx, topic))
 		if err != nil {
 			return fmt.Errorf("%w: %s: dead letters: %w", event.ErrUnavailable, r, err)
 		}

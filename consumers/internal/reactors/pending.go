@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -195,10 +196,7 @@ func (r *Reactor) readDecided(ctx context.Context) (consumerinfo.Cut, error) {
 		logs[topology.TopicsOf(r.cfg.Prefix, log).Commands] = log
 	}
 
-	topics, err := r.admin.ListTopics(ctx, slices.Collect(maps.Keys(logs))...)
-	if err == nil {
-		err = topics.Error()
-	}
+	topics, err := kafkaclient.Complete(r.admin.ListTopics(ctx, slices.Collect(maps.Keys(logs))...))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: list the commands topics: %w", event.ErrUnavailable, r, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -255,10 +256,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 
 // fetchOffsets returns the group's committed offsets. Errors wrap event.ErrUnavailable.
 func (r *Reactor) fetchOffsets(ctx context.Context) (kadm.OffsetResponses, error) {
-	committed, err := r.admin.FetchOffsets(ctx, r.group)
-	if err == nil {
-		err = committed.Error()
-	}
+	committed, err := kafkaclient.Complete(r.admin.FetchOffsets(ctx, r.group))
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // not all brokers return this error
 		return nil, fmt.Errorf("%w: %s: committed offsets of group %s: %w", event.ErrUnavailable, r, r.group, err)
 	}

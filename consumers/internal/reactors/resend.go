@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
@@ -64,10 +65,7 @@ func (d *deadLetteredCommands) read(ctx context.Context, listEnds lister) error 
 		targets[topology.TopicsOf(d.reactor.cfg.Prefix, aggregate).DeadLetters] = aggregate
 	}
 
-	ends, err := listEnds(d.reactor.admin, ctx, slices.Collect(maps.Keys(targets))...)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := kafkaclient.Complete(listEnds(d.reactor.admin, ctx, slices.Collect(maps.Keys(targets))...))
 	if err != nil {
 		return fmt.Errorf("%w: %s: dead-lettered commands: %w", event.ErrUnavailable, d.reactor, err)
 	}
@@ -393,10 +391,7 @@ func (r *Reactor) readCauses(
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	topics := slices.Collect(maps.Keys(r.topics))
-	ends, err := r.admin.ListEndOffsets(ctx, topics...)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := kafkaclient.Complete(r.admin.ListEndOffsets(ctx, topics...))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: the events of dead-lettered commands: %w", event.ErrUnavailable, r, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -117,10 +118,7 @@ func (r *Reactor) readStates(ctx context.Context) (map[string]reactorState, erro
 // Admin of cfg are used.
 func readLogStates(ctx context.Context, cfg Config, log string) (map[string]reactorState, error) {
 	topic := topology.TopicsOf(cfg.Prefix, log).DeadLetters
-	ends, err := kadm.NewClient(cfg.Admin).ListCommittedOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := kafkaclient.Complete(kadm.NewClient(cfg.Admin).ListCommittedOffsets(ctx, topic))
 	if err != nil {
 		return nil, fmt.Errorf("%w: read the states of reactors: %w", event.ErrUnavailable, err)
 	}

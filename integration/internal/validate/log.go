@@ -60,12 +60,8 @@ func Ends(ctx context.Context, admin *kadm.Client, system harness.Target, topics
 		names[i] = system.Topic(topic)
 	}
 
-	listed, err := admin.ListEndOffsets(ctx, names...)
+	listed, err := kafkaclient.Complete(admin.ListEndOffsets(ctx, names...))
 	if err != nil {
-		return 0, err
-	}
-
-	if err := listed.Error(); err != nil {
 		return 0, err
 	}
 
@@ -138,12 +134,8 @@ func readTopics(
 		return 0, err
 	}
 	defer reader.Close()
-	ends, err := kadm.NewClient(reader.Client).ListEndOffsets(ctx, topics...)
+	ends, err := kafkaclient.Complete(kadm.NewClient(reader.Client).ListEndOffsets(ctx, topics...))
 	if err != nil {
-		return 0, err
-	}
-
-	if err := ends.Error(); err != nil {
 		return 0, err
 	}
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
@@ -205,12 +206,8 @@ func (h History) readTopic(ctx context.Context, topic string, visit func(*kgo.Re
 		return nil
 	}
 
-	ends, err := kadm.NewClient(h.Client).ListCommittedOffsets(ctx, topic)
+	ends, err := kafkaclient.Complete(kadm.NewClient(h.Client).ListCommittedOffsets(ctx, topic))
 	if err != nil {
-		return fmt.Errorf("%w: list the offsets of %s: %w", event.ErrUnavailable, topic, err)
-	}
-
-	if err := ends.Error(); err != nil {
 		return fmt.Errorf("%w: list the offsets of %s: %w", event.ErrUnavailable, topic, err)
 	}
 

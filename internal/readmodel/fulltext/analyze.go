@@ -382,9 +382,6 @@ func fold(s string) string {
 	return norm.NFC.String(cases.Fold().String(plainLetters.Replace(s)))
 }
 
-// Terms returns the terms of a text.
-func Terms(text string) []string { return termsOf(Tokens(nil, text)) }
-
 func termsOf(tokens []Token) []string {
 	terms := make([]string, len(tokens))
 	for i := range tokens {

@@ -40,14 +40,14 @@ func TestTerms(t *testing.T) {
 		strings.Repeat("y", 100):                strings.Repeat("y", 64),
 		strings.Repeat("ü", 100) + " ":          strings.Repeat("u", 64),
 	} {
-		require.Equal(t, want, strings.Join(Terms(text), "|"), "%q", text)
+		require.Equal(t, want, strings.Join(termsOf(Tokens(nil, text)), "|"), "%q", text)
 	}
 }
 
 // Some characters decompose into quotes or backslashes.
 func TestTermsNeedNoEscaping(t *testing.T) {
 	for r := range unicode.MaxRune + 1 {
-		for _, term := range Terms("a" + string(r) + "b") {
+		for _, term := range termsOf(Tokens(nil, "a"+string(r)+"b")) {
 			if strings.ContainsAny(term, ` "'\`) || strings.ContainsFunc(term, unicode.IsControl) {
 				t.Errorf("%U results in %q", r, term)
 			}

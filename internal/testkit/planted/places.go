@@ -40,21 +40,13 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 			continue
 		}
 
-		starts, err := admin.ListStartOffsets(ctx, topic)
+		starts, err := kafkaclient.Complete(admin.ListStartOffsets(ctx, topic))
 		if err != nil {
 			return nil, err
 		}
 
-		if err := starts.Error(); err != nil {
-			return nil, err
-		}
-
-		ends, err := admin.ListEndOffsets(ctx, topic)
+		ends, err := kafkaclient.Complete(admin.ListEndOffsets(ctx, topic))
 		if err != nil {
-			return nil, err
-		}
-
-		if err := ends.Error(); err != nil {
 			return nil, err
 		}
 

@@ -112,12 +112,8 @@ func (p *KafkaTransport) outcomeEnds(ctx context.Context) (map[string]map[int32]
 
 // listEndOffsets makes one attempt to read the end offsets, by topic and partition.
 func (p *KafkaTransport) listEndOffsets(ctx context.Context, topics []string) (map[string]map[int32]kgo.Offset, error) {
-	listed, err := kadm.NewClient(p.client).ListEndOffsets(ctx, topics...)
+	listed, err := kafkaclient.Complete(kadm.NewClient(p.client).ListEndOffsets(ctx, topics...))
 	if err != nil {
-		return nil, err
-	}
-
-	if err := listed.Error(); err != nil {
 		return nil, err
 	}
 

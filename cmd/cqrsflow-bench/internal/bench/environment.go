@@ -86,12 +86,8 @@ func (r Run) newEmptyEnvironment(kafka []kgo.Opt, prefix string) (*environment, 
 // createTopics creates topics, and waits until they are usable.
 func (env *environment) createTopics(ctx context.Context, partitions int, replication int16, topics ...string) error {
 	env.created = append(env.created, topics...)
-	resp, err := env.admin.CreateTopics(ctx, int32(partitions), replication, nil, topics...)
+	_, err := kafkaclient.Complete(env.admin.CreateTopics(ctx, int32(partitions), replication, nil, topics...))
 	if err != nil {
-		return err
-	}
-
-	if err := resp.Error(); err != nil {
 		return err
 	}
 
@@ -103,10 +99,7 @@ func (env *environment) awaitLeaders(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for {
-		ends, err := env.admin.ListEndOffsets(ctx, env.created...)
-		if err == nil {
-			err = ends.Error()
-		}
+		_, err := kafkaclient.Complete(env.admin.ListEndOffsets(ctx, env.created...))
 		if err == nil {
 			return nil
 		}

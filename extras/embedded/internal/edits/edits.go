@@ -37,7 +37,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/evolution"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -177,13 +176,7 @@ func (d *editor) discard(ctx context.Context) (notes []string, err error) {
 
 // newClient returns a client of the embedded Kafka that writes each record to the partition that the record names.
 func (d *dev) newClient(more ...kgo.Opt) (*kgo.Client, error) {
-	options, err := d.Settings.Kafka.Options()
-	if err != nil {
-		return nil, err
-	}
-
-	options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	return kafkaclient.New(append(options, more...)...)
+	return d.Settings.Kafka.NewClient(append(more, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 }
 
 func (d *dev) pathOf(file string) string {
