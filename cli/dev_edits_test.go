@@ -206,7 +206,9 @@ func TestDevResetsOneAggregate(t *testing.T) {
 	interrupting := program.FeaturePart(program.Feature{
 		Name: "interrupting",
 		Embedded: program.EmbeddedHooks{
-			ResetAggregates: func(context.Context, *config.Settings, []string) error { return errors.New("interrupted") },
+			ResetAggregates: func(context.Context, *config.Settings, []string) error {
+				return errors.New("interrupted")
+			},
 		},
 	})
 	d.use(append([]cqrsflow.Part{interrupting}, edited...)...)

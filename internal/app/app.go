@@ -202,20 +202,11 @@ func (a *App) awaitSystem(ctx context.Context) (*system, error) {
 	return system, nil
 }
 
-// Ready waits until the process is ready. Its errors are those of AwaitStart.
+// Ready waits until the process is ready. Its errors are those of AwaitStart, and event.ErrConfig on
+// the command line.
 func (a *App) Ready(ctx context.Context) error {
-	for {
+	return backoff.Poll(ctx, readinessInterval, func() (bool, error) {
 		system, err := a.awaitSystem(ctx)
-		if err != nil {
-			return err
-		}
-
-		if system.Ops.Readiness().Ready {
-			return nil
-		}
-
-		if err := backoff.Sleep(ctx, readinessInterval); err != nil {
-			return err
-		}
-	}
+		return err == nil && system.Ops.Readiness().Ready, err
+	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -86,9 +87,7 @@ func (s *survey) listEnds(ctx context.Context) (err error) {
 		topics = append(topics, s.topics(log).Events)
 	}
 
-	if s.ends, err = s.admin.ListCommittedOffsets(ctx, topics...); err == nil {
-		err = s.ends.Error()
-	}
+	s.ends, err = kafkaclient.Complete(s.admin.ListCommittedOffsets(ctx, topics...))
 	if err != nil {
 		return fmt.Errorf("%w: list the offsets of the events topics: %w", event.ErrUnavailable, err)
 	}

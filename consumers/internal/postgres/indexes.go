@@ -95,20 +95,14 @@ func analyzeNewExpressions(ctx context.Context, conn *pgx.Conn, schema string) e
 // server continues its statement. The index is invalid until then, and dropping it would waste that work.
 func awaitIndexBuilds(ctx context.Context, conn *pgx.Conn, schema string) error {
 	const pollInterval = 250 * time.Millisecond
-	for {
+	return backoff.Poll(ctx, pollInterval, func() (bool, error) {
 		var isBuilding bool
 		err := conn.QueryRow(ctx, `SELECT EXISTS (
 			SELECT FROM pg_stat_progress_create_index p JOIN pg_class c ON c.oid = p.relid
 			WHERE p.datname = current_database() AND c.relnamespace = to_regnamespace($1))`,
 			quote(schema)).Scan(&isBuilding)
-		if err != nil || !isBuilding {
-			return err
-		}
-
-		if err := backoff.Sleep(ctx, pollInterval); err != nil {
-			return err
-		}
-	}
+		return !isBuilding, err
+	})
 }
 
 // ensureIndex creates an index, unless it exists and is valid.

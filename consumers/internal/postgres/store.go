@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -69,11 +70,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		params["application_name"] = "cqrsflow-projections"
 	}
 
-	log := cfg.Logger
-	if log == nil {
-		log = slog.Default()
-	}
-
+	log := cmp.Or(cfg.Logger, slog.Default())
 	pool, err := pgxpool.NewWithConfig(ctx, poolConfig)
 	if err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)

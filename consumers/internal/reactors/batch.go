@@ -335,7 +335,6 @@ func (r *Reactor) recordCommit(tx *transaction) {
 	}
 
 	r.mu.Lock()
-	r.mu.status.Events += int64(len(tx.sent))
 	if r.cfg.Outbound != nil {
 		r.mu.status.Published += records
 	} else {

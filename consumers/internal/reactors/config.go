@@ -139,9 +139,7 @@ func (c Config) withDefaults() Config {
 	if c.CheckPause == nil {
 		c.CheckPause = func(context.Context) error { return nil }
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 
 	c.Logger = c.Logger.With("consumer", c.Name)
 	return c

@@ -59,14 +59,11 @@ type Reactor struct {
 
 // Status is the status of a reactor in this process.
 type Status struct {
-	Name string
-	// Topic is the outbound topic. It is empty for a reactor that sends commands.
-	Topic string
 	// Joined reports whether the consumer group has been joined.
 	Joined bool
-	// Events counts the events that caused records, Commands the commands sent, Published the records published to the
-	// outbound topic, and Transactions the transactions committed, all since the start.
-	Events, Commands, Published, Transactions int64
+	// Commands counts the commands sent, Published the records published to the outbound topic, and Transactions the
+	// transactions committed, all since the start.
+	Commands, Published, Transactions int64
 	// Foreign counts records that cqrsflow did not write.
 	Foreign int64
 	// Jobs counts the dead-lettered events of the assigned partitions, and the dead-lettered commands for their events.
@@ -109,8 +106,6 @@ func New(cfg Config) (*Reactor, error) {
 
 	r.assignments.Store(&assignments{})
 	r.views.lock = semaphore.NewWeighted(1)
-	r.mu.status.Name = cfg.Name
-	r.mu.status.Topic = r.Topic()
 	return r, nil
 }
 

@@ -48,20 +48,15 @@ func Build(ctx context.Context, drivers []*Driver, isPaused func(name string) (b
 	}()
 
 	// A version that is ready keeps following the log until all others are ready, too.
-	for {
+	return backoff.Poll(ctx, drivers[0].cfg.PollInterval, func() (bool, error) {
 		areReady, err := forAll(ctx, builders, (*builder).advance)
 		if areReady {
 			// Somebody may have created an SQL view since the first check.
 			areReady, err = forAll(ctx, builders, (*builder).checkViews)
 		}
-		if areReady || err != nil {
-			return err
-		}
 
-		if err := backoff.Sleep(ctx, drivers[0].cfg.PollInterval); err != nil {
-			return err
-		}
-	}
+		return areReady, err
+	})
 }
 
 // forAll takes a step for each builder, and reports whether it has returned true for all. A temporary error counts as

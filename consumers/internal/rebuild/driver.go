@@ -84,11 +84,7 @@ type versionRunner struct {
 func New(cfg Config) (*Driver, error) {
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
 	cfg.ActiveVersionTimeout = cmp.Or(cfg.ActiveVersionTimeout, time.Minute)
-	log := cfg.Runner.Logger
-	if log == nil {
-		log = slog.Default()
-	}
-
+	log := cmp.Or(cfg.Runner.Logger, slog.Default())
 	switch {
 	case cfg.Runner.Name == "", cfg.Store == nil, cfg.Admin == nil:
 		return nil, fmt.Errorf("%w: driver of projection %q: Runner.Name, Store and Admin must be set",

@@ -136,14 +136,8 @@ func (r *run) watch(ctx context.Context, c consumer, isFinished <-chan struct{})
 // retry repeats a request to a server until it succeeds, or until the server has failed for too long.
 func retry(ctx context.Context, request func() error) error {
 	var failure outage
-	for {
+	return backoff.Poll(ctx, maxPause, func() (bool, error) {
 		err := request()
-		if final := failure.observe(err); err == nil || final != nil {
-			return final
-		}
-
-		if err := backoff.Sleep(ctx, maxPause); err != nil {
-			return err
-		}
-	}
+		return err == nil, failure.observe(err)
+	})
 }

@@ -43,3 +43,17 @@ func pause(minPause, maxPause time.Duration, attempt int) time.Duration {
 
 // jittered returns a random duration between d/2 and d.
 func jittered(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }
+
+// Poll calls isDone, with a pause between the calls, until it returns true or an error. If ctx ends first, Poll returns
+// ctx.Err().
+func Poll(ctx context.Context, interval time.Duration, isDone func() (bool, error)) error {
+	for {
+		if done, err := isDone(); done || err != nil {
+			return err
+		}
+
+		if err := Sleep(ctx, interval); err != nil {
+			return err
+		}
+	}
+}

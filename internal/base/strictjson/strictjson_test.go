@@ -29,3 +29,22 @@ func TestDecode(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestOnlyOutermostKeysIgnoreCase(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"a": {"b": 1, "B": 2}, "b": "a"}`:    "",
+		`["a", "a", "A", {"a": 1, "A": 2}]`:    "",
+		`{"a": [{"b/~": 1, "b/~": 2}]}`:        "b/~",
+		`{"a": {"b": []}, "c": [1], "A": {}}`:  "A",
+		`{"a": {"b": 1, "\u0062": 2}, "c": 1}`: "b",
+	} {
+		var got string
+		err := Decode([]byte(text), new(any))
+		if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
+			got = duplicate.Key
+		}
+		if got != want || (err == nil) != (want == "") {
+			t.Errorf("%s: got %v; want the duplicate key %q", text, err, want)
+		}
+	}
+}

@@ -87,7 +87,8 @@ func addressOf(logName string, isBoundary bool, key, subject []byte, names *Name
 	address.Stream = event.StreamID(streamID)
 	if err == nil && isKeyed && unsafeString(partitionKey) != string(address.Stream.PartitionKey()) {
 		err = fmt.Errorf("%w: the record's key is %q; for %s it must be %s in a keyed boundary, and otherwise %s",
-			event.ErrMalformed, bounded.Clip(key), address, wire.RecordKey(address, true), wire.RecordKey(address, false))
+			event.ErrMalformed, bounded.Clip(key), address,
+			wire.RecordKey(address, true), wire.RecordKey(address, false))
 	}
 
 	return address, err

@@ -57,10 +57,7 @@ func pathAt(object gjson.Result, message protoreflect.MessageDescriptor, offset,
 	}
 
 	key, value := memberAt(object, offset)
-	field := message.Fields().ByJSONName(key.Str)
-	if field == nil {
-		field = message.Fields().ByTextName(key.Str)
-	}
+	field := fieldNamed(message, key.Str)
 	if field == nil {
 		return ""
 	}
@@ -96,4 +93,13 @@ func memberAt(container gjson.Result, offset int) (key, value gjson.Result) {
 		return !value.Exists()
 	})
 	return key, value
+}
+
+// fieldNamed returns the field that a member of a JSON object sets, or nil.
+func fieldNamed(message protoreflect.MessageDescriptor, member string) protoreflect.FieldDescriptor {
+	if field := message.Fields().ByJSONName(member); field != nil {
+		return field
+	}
+
+	return message.Fields().ByTextName(member)
 }

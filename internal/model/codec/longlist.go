@@ -51,10 +51,7 @@ func checkObjectLists(object gjson.Result, message protoreflect.MessageDescripto
 	}
 
 	object.ForEach(func(key, value gjson.Result) bool {
-		field := message.Fields().ByJSONName(key.Str)
-		if field == nil {
-			field = message.Fields().ByTextName(key.Str)
-		}
+		field := fieldNamed(message, key.Str)
 		if field != nil {
 			err = checkFieldLists(value, field, levels)
 		}

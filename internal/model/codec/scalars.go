@@ -19,10 +19,7 @@ func (visit scalarVisitor) visitMessage(object gjson.Result, d protoreflect.Mess
 	}
 
 	object.ForEach(func(key, value gjson.Result) bool {
-		field := d.Fields().ByJSONName(key.Str)
-		if field == nil {
-			field = d.Fields().ByTextName(key.Str)
-		}
+		field := fieldNamed(d, key.Str)
 		if field == nil {
 			return true
 		}

@@ -65,9 +65,7 @@ type WaiterConfig struct {
 func (c *WaiterConfig) validate() error {
 	c.Recheck = cmp.Or(c.Recheck, 250*time.Millisecond)
 	c.IdleRecheck = cmp.Or(c.IdleRecheck, time.Second)
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 
 	switch {
 	case c.Pool.Pool == nil:

@@ -108,9 +108,7 @@ const (
 func New(ctx context.Context, cfg Config) (*KafkaTransport, error) {
 	cfg.Prefix = cmp.Or(cfg.Prefix, topology.DefaultPrefix)
 	cfg.InFlight = cmp.Or(cfg.InFlight, defaultInFlight)
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if len(cfg.Kafka) == 0 || len(cfg.Aggregates) == 0 {
 		return nil, fmt.Errorf("%w: publisher: Kafka and Aggregates are required", event.ErrConfig)
 	}

@@ -145,14 +145,8 @@ func (b *backlog) process(ctx context.Context) error {
 func (b *backlog) await(ctx context.Context, query string, args ...any) error {
 	const interval = 100 * time.Millisecond // rarely enough not to add to PostgreSQL's CPU time
 	args = slices.Concat([]any{pgx.QueryExecModeDescribeExec}, args)
-	for {
-		var isTrue bool
-		if err := b.db.Store.Pool().QueryRow(ctx, b.names.SQL(query), args...).Scan(&isTrue); err != nil || isTrue {
-			return err
-		}
-
-		if err := backoff.Sleep(ctx, interval); err != nil {
-			return err
-		}
-	}
+	return backoff.Poll(ctx, interval, func() (isTrue bool, err error) {
+		err = b.db.Store.Pool().QueryRow(ctx, b.names.SQL(query), args...).Scan(&isTrue)
+		return isTrue, err
+	})
 }

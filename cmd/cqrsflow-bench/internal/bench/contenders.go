@@ -18,6 +18,7 @@ import (
 	shoporder "github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 )
@@ -158,7 +159,7 @@ func (s *setup) awaitHistory(ctx context.Context) error {
 
 // awaitCount waits until the query returns at least the wanted number.
 func (s *setup) awaitCount(ctx context.Context, query string, wanted int64) error {
-	return poll(ctx, func() (bool, error) {
+	return backoff.Poll(ctx, pollInterval, func() (bool, error) {
 		var count int64
 		err := s.meter.conn.QueryRow(ctx, query).Scan(&count)
 		return count >= wanted, err

@@ -132,24 +132,14 @@ func (env *environment) partitionCounts(ctx context.Context) (map[string]int, er
 
 // awaitDeletion waits until the environment's topics are gone, so that they do not slow down the next measurement.
 func (env *environment) awaitDeletion(ctx context.Context) error {
-	return poll(ctx, func() (bool, error) {
+	return backoff.Poll(ctx, pollInterval, func() (bool, error) {
 		remaining, err := env.partitionCounts(ctx)
 		return len(remaining) == 0, err
 	})
 }
 
-// poll waits for a condition on a server.
-func poll(ctx context.Context, condition func() (bool, error)) error {
-	for {
-		if done, err := condition(); done || err != nil {
-			return err
-		}
-
-		if err := backoff.Sleep(ctx, 20*time.Millisecond); err != nil {
-			return err
-		}
-	}
-}
+// pollInterval is the pause between two checks of a condition on a server.
+const pollInterval = 20 * time.Millisecond
 
 // close removes the benchmark's topics, consumer groups and directory, even if the benchmark was interrupted.
 func (env *environment) close() {

@@ -177,16 +177,10 @@ func (v *Versions) awaitSource(ctx context.Context, current status) error {
 	isBehind := func(version rebuild.Version) bool {
 		return version.Number == current.own.number && version.State == operator.VersionActive && !version.IsFilled
 	}
-	for {
+	return backoff.Poll(ctx, usablePollInterval, func() (bool, error) {
 		versions, err := v.recorded.Versions(ctx)
-		if err != nil || !slices.ContainsFunc(versions, isBehind) {
-			return err
-		}
-
-		if err := backoff.Sleep(ctx, usablePollInterval); err != nil {
-			return err
-		}
-	}
+		return !slices.ContainsFunc(versions, isBehind), err
+	})
 }
 
 // Maintain implements rebuild.External. The alias of a custom index cannot switch together with PostgreSQL, so each

@@ -32,8 +32,6 @@ type join struct {
 	// lastOutcome and lastEvent are the command offsets in the last outcome and the last event. They must never
 	// decrease.
 	lastOutcome, lastEvent int64
-	// foreign is the number of records that were skipped because cqrsflow did not write them.
-	foreign int64
 	// lostBefore is an offset in the events topic. The commands of all earlier events were lost with the commands
 	// topic. The command offsets in these events are invalid, because new commands have reused them.
 	lostBefore int64
@@ -250,7 +248,6 @@ func (j *join) readEvent(ctx context.Context) (*recordedEvent, error) {
 		var env recordedEvent
 		if err := record.ParseEvent(eventRecord, j.aggregate, &j.names, &env.Envelope); err != nil {
 			if errors.Is(err, wire.ErrForeign) {
-				j.foreign++
 				continue
 			}
 
@@ -277,7 +274,6 @@ func (j *join) peekOutcome(ctx context.Context) (*wire.Outcome, error) {
 
 		outcome, err := record.ParseOutcome(outcomeRecord, j.aggregate, &j.names)
 		if errors.Is(err, wire.ErrForeign) {
-			j.foreign++
 			continue
 		}
 

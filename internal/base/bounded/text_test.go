@@ -1,0 +1,20 @@
+package bounded
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestClip(t *testing.T) {
+	longest := strings.Repeat("a", 64)
+	assert.Equal(t, longest, Clip(longest))
+	assert.Equal(t, longest+"…", Clip([]byte(longest+"b")))
+}
+
+func TestRunes(t *testing.T) {
+	for text, want := range map[string]string{"": "", "abc": "abc", "abcd": "abc", "äöü": "äöü", "äöüß": "äöü"} {
+		assert.Equal(t, want, Runes(text, 3))
+	}
+}
