@@ -99,7 +99,8 @@ func ParseCommand(
 	// Only the first problem is reported, but parsing continues.
 	malformed := func(header string, value []byte, want string) {
 		if err == nil {
-			err = fmt.Errorf("%w: header %s is %q; it must be %s", event.ErrMalformed, header, bounded.Clip(value), want)
+			err = fmt.Errorf("%w: header %s is %q; it must be %s", event.ErrMalformed,
+				header, bounded.Clip(value), want)
 		}
 	}
 	if len(rec.Headers) > commandbatch.MaxHeaders {
