@@ -11,11 +11,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -264,7 +265,7 @@ func (r Reader[S]) prepare(
 // request returns the arguments that all queries have in common. resource names the data for the audit log.
 func (r *preparedRead) request(ctx context.Context, resource string) reads.Request {
 	request := reads.Request{
-		Origin: reads.Origin{Method: "Go", Path: resource},
+		Origin: access.Origin{Method: "Go", Path: resource},
 		After:  r.options.After,
 	}
 	if _, hasDeadline := ctx.Deadline(); hasDeadline {

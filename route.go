@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 )
 
@@ -104,7 +105,7 @@ func Accepts[T any]() RouteOption {
 // Use the option once for each status. [New] returns an error if a status is repeated, or is not from 200 to 299.
 func Returns[T any](status int) RouteOption {
 	return RouteOption{func(r *routeapi.Route) {
-		r.Responses = append(r.Responses, routeapi.Response{Status: status, Body: reflect.TypeFor[T]()})
+		r.Responses = append(r.Responses, api.Body{Status: status, Type: reflect.TypeFor[T]()})
 	}}
 }
 

@@ -6,15 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
@@ -44,23 +42,6 @@ type consumerFlags struct {
 	Name string `arg:"" help:"Name of the consumer, as 'consumer list' shows it."`
 }
 
-// change requests a verb, such as "seek".
-func (f *consumerFlags) change(env *cmdline.Env, verb string, query url.Values, result any) error {
-	api, err := f.Pipeline(env, "consumer "+verb)
-	if err != nil {
-		return err
-	}
-
-	return api.Change(env.Ctx, f.Name, verb, query, result)
-}
-
-// fetchConsumers returns the status of one consumer, or of all if the name is empty.
-func fetchConsumers(ctx context.Context, api cmdline.Pipeline, name string) (operator.ConsumerList, error) {
-	var list operator.ConsumerList
-	err := api.Call(ctx, http.MethodGet, "/consumers", queryOf(map[string]string{"consumer": name}), nil, &list)
-	return list, err
-}
-
 type consumerListCmd struct {
 	cmdline.OpsFlags
 	Name string `arg:"" optional:"" help:"Show only this consumer, with its failing keys."`
@@ -72,7 +53,7 @@ func (c *consumerListCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	list, err := fetchConsumers(env.Ctx, api, c.Name)
+	list, err := operatorapi.ListConsumers.Call(env.Ctx, api, operator.ListRequest{Consumer: c.Name})
 	if err != nil {
 		return err
 	}
@@ -194,8 +175,8 @@ func (c *consumerPauseCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	query := queryOf(map[string]string{"reason": c.Reason})
-	if err := api.Change(env.Ctx, c.Name, "pause", query, nil); err != nil {
+	request := operator.PauseRequest{Consumer: c.Name, Reason: c.Reason}
+	if _, err := operatorapi.Pause.Call(env.Ctx, api, request); err != nil {
 		return err
 	}
 
@@ -212,7 +193,7 @@ func (c *consumerPauseCmd) Run(env *cmdline.Env) error {
 func (c *consumerPauseCmd) awaitStop(ctx context.Context, api cmdline.Pipeline) (*operator.Pause, error) {
 	var status operator.ConsumerStatus
 	for began := time.Now(); time.Since(began) < stopTimeout; {
-		list, err := fetchConsumers(ctx, api, c.Name)
+		list, err := operatorapi.ListConsumers.Call(ctx, api, operator.ListRequest{Consumer: c.Name})
 		if err != nil {
 			return nil, err
 		}
@@ -264,9 +245,8 @@ func (c *consumerResumeCmd) Run(env *cmdline.Env) error {
 	}
 
 	for _, name := range names {
-		var resumed operator.Changed
-		query := url.Values{"yes": {strconv.FormatBool(c.Yes)}}
-		if err := api.Change(env.Ctx, name, "resume", query, &resumed); err != nil {
+		resumed, err := operatorapi.Resume.Call(env.Ctx, api, operator.ResumeRequest{Consumer: name, Yes: c.Yes})
+		if err != nil {
 			return err
 		}
 
@@ -281,7 +261,7 @@ func (c *consumerResumeCmd) Run(env *cmdline.Env) error {
 
 // pausedByLoss returns the consumers that --all selects, and prints what they may repeat.
 func (c *consumerResumeCmd) pausedByLoss(env *cmdline.Env, api cmdline.Pipeline) (names []string, _ error) {
-	list, err := fetchConsumers(env.Ctx, api, "")
+	list, err := operatorapi.ListConsumers.Call(env.Ctx, api, operator.ListRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -315,9 +295,13 @@ type consumerForgetCmd struct {
 }
 
 func (c *consumerForgetCmd) Run(env *cmdline.Env) error {
-	var forgotten operator.Changed
-	query := url.Values{"yes": {strconv.FormatBool(c.Yes)}}
-	if err := c.change(env, "forget", query, &forgotten); err != nil {
+	api, err := c.Pipeline(env, "consumer forget")
+	if err != nil {
+		return err
+	}
+
+	forgotten, err := operatorapi.Forget.Call(env.Ctx, api, operator.ForgetRequest{Consumer: c.Name, Yes: c.Yes})
+	if err != nil {
 		return err
 	}
 
@@ -340,14 +324,16 @@ func (*consumerSeekCmd) Help() string {
 }
 
 func (c *consumerSeekCmd) Run(env *cmdline.Env) error {
-	var plan operator.SeekPlan
-	query := queryOf(map[string]string{
-		"to":             c.To,
-		"all":            strconv.FormatBool(c.All),
-		"yes":            strconv.FormatBool(c.Yes),
-		"repeatRejected": c.RepeatRejected,
-	})
-	if err := c.change(env, "seek", query, &plan); err != nil {
+	api, err := c.Pipeline(env, "consumer seek")
+	if err != nil {
+		return err
+	}
+
+	request := operator.SeekRequest{
+		Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes, RepeatRejected: c.RepeatRejected,
+	}
+	plan, err := operatorapi.Seek.Call(env.Ctx, api, request)
+	if err != nil {
 		return err
 	}
 

@@ -1,16 +1,11 @@
 package cli
 
 import (
-	"context"
-	"maps"
-	"net/http"
-	"net/url"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -38,7 +33,7 @@ func newJobsCmd(prog *program.Program) jobsCmd {
 // jobFilters are the flags that select jobs.
 type jobFilters struct {
 	Consumer  string        `group:"Filters" help:"Name of the consumer."`
-	State     []string      `group:"Filters" help:"waiting, blocked, dead or dropped. A plan defaults to dead."`
+	State     []jobs.State  `group:"Filters" help:"waiting, blocked, dead or dropped. A plan defaults to dead."`
 	Tenant    string        `group:"Filters" help:"Tenant of the stream."`
 	Stream    string        `group:"Filters" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
 	Error     string        `group:"Filters" help:"A part of the error, or the whole error of a group."`
@@ -46,64 +41,43 @@ type jobFilters struct {
 	NewerThan time.Duration `group:"Filters" help:"Maximum time in the current state."`
 }
 
-// query returns the query parameters for the filters that are set.
-func (f *jobFilters) query(env *cmdline.Env) (url.Values, error) {
-	query := queryOf(map[string]string{
-		"consumer": f.Consumer,
-		"state":    strings.Join(f.State, ","),
-		"tenant":   f.Tenant,
-		"error":    f.Error,
-	})
-	if f.Stream != "" {
-		stream, err := streamName(env, f.Stream)
-		if err != nil {
-			return nil, err
-		}
-
-		query.Set("stream", stream)
+// filter returns the filter that the flags describe.
+func (f *jobFilters) filter(env *cmdline.Env) (filter jobs.Filter, err error) {
+	filter = jobs.Filter{Consumer: f.Consumer, States: f.State, Tenant: f.Tenant, Error: f.Error}
+	if len(f.State) == 0 { // --state "" must not count as a filter.
+		filter.States = nil
 	}
 
-	for name, age := range map[string]time.Duration{"before": f.OlderThan, "from": f.NewerThan} {
-		if age < 0 {
-			return nil, cmdline.UsageErrorf("--older-than and --newer-than must not be negative")
-		}
-		if age > 0 {
-			query.Set(name, time.Now().Add(-age).UTC().Format(time.RFC3339Nano))
-		}
+	if filter.Stream, err = streamName(env, f.Stream); err != nil {
+		return filter, err
+	}
+	if f.OlderThan < 0 || f.NewerThan < 0 {
+		return filter, cmdline.UsageErrorf("--older-than and --newer-than must not be negative")
 	}
 
-	return query, nil
+	if f.OlderThan > 0 {
+		filter.Before = time.Now().Add(-f.OlderThan)
+	}
+	if f.NewerThan > 0 {
+		filter.From = time.Now().Add(-f.NewerThan)
+	}
+
+	return filter, nil
 }
 
-// queryOf leaves out the empty values, which the servers reject.
-func queryOf(values map[string]string) url.Values {
-	query := url.Values{}
-	for name, value := range values {
-		if value != "" {
-			query.Set(name, value)
-		}
-	}
-
-	return query
-}
-
-// streamName checks the name of a stream, and returns it as the servers write it.
+// streamName checks the name of a stream, and returns it as the servers write it. No name stays empty.
 func streamName(env *cmdline.Env, text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+
 	scratch := *env // Target selects the stream's tenant for all later requests.
 	_, address, err := scratch.Target(text)
 	return address.String(), err
 }
 
-// fetchJobs returns one page of jobs.
-func fetchJobs(ctx context.Context, api cmdline.Client, query url.Values, limit int) (page jobs.Page, err error) {
-	query = maps.Clone(query)
-	query.Set("limit", strconv.Itoa(limit))
-	err = api.Call(ctx, http.MethodGet, "/jobs", query, nil, &page)
-	return page, err
-}
-
 // fetchAllJobs returns all pages as one. It counts the jobs that it has read, because they can change between pages.
-func fetchAllJobs(env *cmdline.Env, api cmdline.Client, query url.Values) (jobs.Page, error) {
+func fetchAllJobs(env *cmdline.Env, api cmdline.Pipeline, filter jobs.Filter) (jobs.Page, error) {
 	counter, err := jobs.NewPager(jobs.ListRequest{})
 	if err != nil {
 		return jobs.Page{}, err
@@ -112,10 +86,10 @@ func fetchAllJobs(env *cmdline.Env, api cmdline.Client, query url.Values) (jobs.
 	steps := cmdline.NewDisplay(env.Stderr).Steps()
 	defer steps.End()
 
-	query = maps.Clone(query)
+	request := jobs.ListRequest{Filter: filter, Limit: jobs.MaxLimit}
 	items := []jobs.Job{}
 	for {
-		page, err := fetchJobs(env.Ctx, api, query, jobs.MaxLimit)
+		page, err := operatorapi.ListJobs.Call(env.Ctx, api, request)
 		if err != nil {
 			return jobs.Page{}, err
 		}
@@ -132,6 +106,6 @@ func fetchAllJobs(env *cmdline.Env, api cmdline.Client, query url.Values) (jobs.
 			return jobs.Page{Items: items, Total: len(items), Groups: counter.Page().Groups}, nil
 		}
 
-		query.Set("cursor", page.Cursor)
+		request.Cursor = page.Cursor
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -32,7 +33,7 @@ func (f *planFlags) apply(env *cmdline.Env, plan jobPlan) error {
 		return err
 	}
 
-	result, sendErr := plan.sendAll(env, api.Client)
+	result, sendErr := plan.sendAll(env, api)
 	if sendErr != nil && result.Applied+len(result.Skipped) == 0 {
 		return sendErr
 	}
@@ -47,7 +48,7 @@ func (f *planFlags) apply(env *cmdline.Env, plan jobPlan) error {
 }
 
 // sendAll sends one batch after the other. With an error, the result covers the batches that have been answered.
-func (p jobPlan) sendAll(env *cmdline.Env, api cmdline.Client) (jobs.ChangeResult, error) {
+func (p jobPlan) sendAll(env *cmdline.Env, api cmdline.Pipeline) (jobs.ChangeResult, error) {
 	steps := cmdline.NewDisplay(env.Stderr).Steps()
 	defer steps.End()
 
@@ -86,7 +87,7 @@ func (p jobPlan) showProgress(env *cmdline.Env, steps *cmdline.Steps, sent int) 
 }
 
 func explainFailedBatch(err error, sent, total int) error {
-	problem, isProblem := errors.AsType[*cmdline.Problem](err)
+	problem, isProblem := errors.AsType[*cmdline.Refusal](err)
 	if sent == 0 && isProblem && problem.Status < http.StatusInternalServerError {
 		return err
 	}
@@ -111,16 +112,10 @@ func nextBatch(remaining []jobs.Target) []jobs.Target {
 	return remaining[:jobs.MaxBatch]
 }
 
-func (p jobPlan) send(ctx context.Context, api cmdline.Client, batch []jobs.Target) (jobs.ChangeResult, error) {
-	var result jobs.ChangeResult
-	path := "/" + strings.ReplaceAll(string(p.Verb), " ", "/")
-	err := api.Post(ctx, path, p.requestFor(batch), &result)
-	return result, err
-}
-
-func (p jobPlan) requestFor(batch []jobs.Target) any {
+func (p jobPlan) send(ctx context.Context, api cmdline.Pipeline, batch []jobs.Target) (jobs.ChangeResult, error) {
 	if p.Verb == jobs.Redo {
-		return jobs.RedoRequest{Consumer: p.Consumer, Events: batch, Rejected: p.Rejected, Reason: p.Reason}
+		request := jobs.RedoRequest{Consumer: p.Consumer, Events: batch, Rejected: p.Rejected, Reason: p.Reason}
+		return operatorapi.Redo.Call(ctx, api, request)
 	}
 
 	request := jobs.ChangeRequest{Reason: p.Reason, Reviewed: p.isReviewed}
@@ -128,7 +123,11 @@ func (p jobPlan) requestFor(batch []jobs.Target) any {
 		request.Jobs = append(request.Jobs, target.Ref)
 	}
 
-	return request
+	if p.Verb == jobs.Drop {
+		return operatorapi.DropJobs.Call(ctx, api, request)
+	}
+
+	return operatorapi.RetryJobs.Call(ctx, api, request)
 }
 
 // printChange lists every skipped job, because repeating the command would give other reasons.

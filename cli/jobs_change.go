@@ -3,7 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/url"
+	"reflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
@@ -37,19 +37,19 @@ func (c *jobsDropCmd) Run(env *cmdline.Env) error {
 
 // change fills an empty plan with the selected jobs, and applies or saves it.
 func (f *changeFlags) change(env *cmdline.Env, plan jobPlan) error {
-	query, err := f.query(env)
+	filter, err := f.filter(env)
 	if err != nil {
 		return err
 	}
 
 	hasIDs := len(f.IDs) > 0
-	hasFilters := len(query) > 0
+	hasFilters := !reflect.ValueOf(filter).IsZero()
 	hasPlan := f.Plan != ""
 	switch {
 	case hasIDs && !hasFilters && !hasPlan:
 		return f.applyToIDs(env, plan)
 	case hasFilters && !hasIDs && !hasPlan:
-		return f.makePlan(env, plan, query)
+		return f.makePlan(env, plan, filter)
 	case hasPlan && !hasIDs && !hasFilters:
 		return f.confirm(env, plan.Verb)
 	default:
@@ -69,17 +69,17 @@ func (f *changeFlags) applyToIDs(env *cmdline.Env, plan jobPlan) error {
 	return f.apply(env, plan)
 }
 
-func (f *changeFlags) makePlan(env *cmdline.Env, plan jobPlan, query url.Values) error {
+func (f *changeFlags) makePlan(env *cmdline.Env, plan jobPlan, filter jobs.Filter) error {
 	api, err := f.Pipeline(env, string(plan.Verb))
 	if err != nil {
 		return err
 	}
 
-	if !query.Has("state") {
-		query.Set("state", string(jobs.Dead))
+	if len(filter.States) == 0 {
+		filter.States = []jobs.State{jobs.Dead}
 	}
 
-	page, err := fetchAllJobs(env, api.Client, query)
+	page, err := fetchAllJobs(env, api, filter)
 	if err != nil {
 		return err
 	}

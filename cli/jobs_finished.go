@@ -3,11 +3,10 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -30,7 +29,7 @@ func (c *jobsFinishedCmd) Run(env *cmdline.Env) error {
 		OlderThan: c.OlderThan,
 		NewerThan: c.NewerThan,
 	}
-	query, err := filters.query(env)
+	filter, err := filters.filter(env)
 	if err != nil {
 		return err
 	}
@@ -40,10 +39,11 @@ func (c *jobsFinishedCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	query.Set("limit", strconv.Itoa(c.Limit))
-	query.Set("cursor", c.Cursor)
-	var page jobs.FinishedPage
-	if err := api.Call(env.Ctx, http.MethodGet, "/jobs/finished", query, nil, &page); err != nil {
+	page, err := operatorapi.ListFinishedJobs.Call(env.Ctx, api, jobs.FinishedRequest{
+		Consumer: filter.Consumer, Tenant: filter.Tenant, Stream: filter.Stream,
+		From: filter.From, Before: filter.Before, Limit: c.Limit, Cursor: c.Cursor,
+	})
+	if err != nil {
 		return err
 	}
 

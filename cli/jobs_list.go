@@ -3,10 +3,9 @@ package cli
 import (
 	"fmt"
 	"io"
-	"maps"
-	"net/url"
 
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -24,7 +23,7 @@ func (c *jobsListCmd) Run(env *cmdline.Env) error {
 		return cmdline.UsageErrorf("--cursor cannot be combined with --all or --group")
 	}
 
-	query, err := c.query(env)
+	filter, err := c.filter(env)
 	if err != nil {
 		return err
 	}
@@ -34,15 +33,16 @@ func (c *jobsListCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	page, err := c.fetch(env, api.Client, query)
+	page, err := c.fetch(env, api, filter)
 	if err != nil {
 		return err
 	}
 
 	var dropped jobs.Page
-	if !query.Has("state") && !c.JSON {
-		query.Set("state", string(jobs.Dropped))
-		if dropped, err = fetchJobs(env.Ctx, api.Client, query, 1); err != nil {
+	if len(filter.States) == 0 && !c.JSON {
+		filter.States = []jobs.State{jobs.Dropped}
+		dropped, err = operatorapi.ListJobs.Call(env.Ctx, api, jobs.ListRequest{Filter: filter, Limit: 1})
+		if err != nil {
 			return err
 		}
 	}
@@ -58,17 +58,15 @@ func (c *jobsListCmd) Run(env *cmdline.Env) error {
 	})
 }
 
-func (c *jobsListCmd) fetch(env *cmdline.Env, api cmdline.Client, query url.Values) (jobs.Page, error) {
-	query = maps.Clone(query)
-	if !query.Has("state") {
-		query.Set("state", "waiting,blocked,dead")
+func (c *jobsListCmd) fetch(env *cmdline.Env, api cmdline.Pipeline, filter jobs.Filter) (jobs.Page, error) {
+	if len(filter.States) == 0 {
+		filter.States = []jobs.State{jobs.Waiting, jobs.Blocked, jobs.Dead}
 	}
 	if c.All {
-		return fetchAllJobs(env, api, query)
+		return fetchAllJobs(env, api, filter)
 	}
 
-	query.Set("cursor", c.Cursor)
-	return fetchJobs(env.Ctx, api, query, c.Limit)
+	return operatorapi.ListJobs.Call(env.Ctx, api, jobs.ListRequest{Filter: filter, Limit: c.Limit, Cursor: c.Cursor})
 }
 
 func (c *jobsListCmd) printPage(w io.Writer, page jobs.Page) {

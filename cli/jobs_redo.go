@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -54,8 +55,8 @@ func (c *jobsRedoCmd) makePlan(env *cmdline.Env) error {
 		return err
 	}
 
-	var redo jobs.RedoPlan
-	if err := api.Post(env.Ctx, "/jobs/plan-redo", selection, &redo); err != nil {
+	redo, err := operatorapi.PlanRedo.Call(env.Ctx, api, selection)
+	if err != nil {
 		return err
 	}
 

@@ -3,11 +3,10 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -33,8 +32,7 @@ func (c *jobsShowCmd) Run(env *cmdline.Env) error {
 	}
 
 	var shown shownJob
-	query := url.Values{"id": {string(c.ID)}}
-	if err := api.Call(env.Ctx, http.MethodGet, "/jobs/show", query, nil, &shown.Details); err != nil {
+	if shown.Details, err = operatorapi.GetJob.Call(env.Ctx, api, c.ID); err != nil {
 		return err
 	}
 

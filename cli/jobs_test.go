@@ -84,7 +84,7 @@ func (s *jobServer) run(ctx context.Context, t *testing.T, wantCode int, line st
 	t.Helper()
 	port := ops.New(ops.Config{Token: "t"})
 	cfg := consumerserver.HTTPConfig{Admin: s, Monitor: s}
-	consumerserver.MountOnOperationsPort(port, cfg, slog.New(slog.DiscardHandler))
+	require.NoError(t, consumerserver.MountOnOperationsPort(port, cfg, slog.New(slog.DiscardHandler)))
 	listener := httptest.NewServer(port)
 	defer listener.Close()
 

@@ -3,11 +3,10 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/http"
-	"strconv"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -26,18 +25,13 @@ func (c *operationsCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	var page jobs.ActionPage
-	query := queryOf(map[string]string{"consumer": c.Consumer, "limit": strconv.Itoa(c.Limit), "cursor": c.Cursor})
-	if c.Stream != "" {
-		stream, err := streamName(env, c.Stream)
-		if err != nil {
-			return err
-		}
-
-		query.Set("stream", stream)
+	request := jobs.ActionsRequest{Consumer: c.Consumer, Limit: c.Limit, Cursor: c.Cursor}
+	if request.Stream, err = streamName(env, c.Stream); err != nil {
+		return err
 	}
 
-	if err := api.Call(env.Ctx, http.MethodGet, "/operations", query, nil, &page); err != nil {
+	page, err := operatorapi.ListActions.Call(env.Ctx, api, request)
+	if err != nil {
 		return err
 	}
 

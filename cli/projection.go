@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -80,8 +78,7 @@ func printVersion(w io.Writer, version operator.ProjectionVersion) {
 func percentDone(v operator.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
 
 func fetchProjectionVersions(ctx context.Context, api cmdline.Pipeline) ([]operator.ProjectionVersion, error) {
-	var list operator.VersionList
-	err := api.Call(ctx, http.MethodGet, "/versions", nil, nil, &list)
+	list, err := operatorapi.ListVersions.Call(ctx, api, operatorapi.None{})
 	return list.Items, err
 }
 
@@ -96,8 +93,8 @@ func (c *projectionCancelCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	var result operator.VersionResult
-	if err := api.Change(env.Ctx, c.Projection, "cancel-rebuild", nil, &result); err != nil {
+	result, err := operatorapi.CancelRebuild.Call(env.Ctx, api, operator.VersionRequest{Projection: c.Projection})
+	if err != nil {
 		return err
 	}
 
@@ -119,9 +116,9 @@ func (c *projectionDropCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	var result operator.VersionResult
-	query := url.Values{"version": {strconv.Itoa(c.Version)}}
-	if err := api.Change(env.Ctx, c.Projection, "drop-version", query, &result); err != nil {
+	request := operator.VersionRequest{Projection: c.Projection, Version: c.Version}
+	result, err := operatorapi.DropVersion.Call(env.Ctx, api, request)
+	if err != nil {
 		return err
 	}
 

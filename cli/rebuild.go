@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +12,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
 type rebuildCmd struct {
@@ -74,8 +74,8 @@ func (c *rebuildCmd) Run(env *cmdline.Env) error {
 
 	results := make([]*rebuildResult, len(names))
 	for i, name := range names {
-		var response operator.VersionResult
-		if err := api.Change(env.Ctx, name, "rebuild", nil, &response); err != nil {
+		response, err := operatorapi.Rebuild.Call(env.Ctx, api, operator.VersionRequest{Projection: name})
+		if err != nil {
 			return fmt.Errorf("rebuild %s: %w", name, err)
 		}
 
@@ -99,8 +99,8 @@ func (c *rollbackCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	var response operator.VersionResult
-	if err := api.Change(env.Ctx, c.Projection, "rollback", nil, &response); err != nil {
+	response, err := operatorapi.RollBack.Call(env.Ctx, api, operator.VersionRequest{Projection: c.Projection})
+	if err != nil {
 		return fmt.Errorf("roll back %s: %w", c.Projection, err)
 	}
 
@@ -155,8 +155,8 @@ func reportRebuilds(
 // prints a warning.
 func addCounts(env *cmdline.Env, api cmdline.Pipeline, results []*rebuildResult) error {
 	for _, result := range results {
-		query := url.Values{"consumer": {result.Projection}, "state": {"dead,blocked"}}
-		letters, err := fetchAllJobs(env, api.Client, query)
+		filter := jobs.Filter{Consumer: result.Projection, States: []jobs.State{jobs.Dead, jobs.Blocked}}
+		letters, err := fetchAllJobs(env, api, filter)
 		if err != nil {
 			return err
 		}
@@ -167,9 +167,8 @@ func addCounts(env *cmdline.Env, api cmdline.Pipeline, results []*rebuildResult)
 			}
 		}
 
-		var counts operator.RowCountList
-		path := operator.ConsumerPath(result.Projection, "row-counts")
-		if err := api.Call(env.Ctx, http.MethodGet, path, nil, nil, &counts); err != nil {
+		counts, err := operatorapi.CountRows.Call(env.Ctx, api, operator.VersionRequest{Projection: result.Projection})
+		if err != nil {
 			fmt.Fprintf(env.Stderr, "%s: its rows could not be counted: %v\n", result.Projection, err)
 		}
 
@@ -345,6 +344,6 @@ func isRestartOf(v, dropped operator.ProjectionVersion) bool {
 
 // isTransient reports whether a retry may help.
 func isTransient(err error) bool {
-	var problem *cmdline.Problem
+	var problem *cmdline.Refusal
 	return errors.Is(err, event.ErrUnavailable) || (errors.As(err, &problem) && problem.Code == "unavailable")
 }

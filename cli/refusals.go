@@ -143,7 +143,7 @@ func printRefusals(w io.Writer, list api.RefusalList) {
 
 // explainMissing returns a more helpful error than err if a stream does not exist, but has refused commands.
 func (f *streamFlags) explainMissing(env *cmdline.Env, err error) error {
-	problem, isProblem := errors.AsType[*cmdline.Problem](err)
+	problem, isProblem := errors.AsType[*cmdline.Refusal](err)
 	if !isProblem || problem.Code != string(api.CodeNotFound) {
 		return err
 	}

@@ -126,7 +126,7 @@ func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, command ag
 	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, transport.NewCommandID(), command.Name)
 	body := []byte(cmp.Or(command.Example, "{}"))
 	err := r.api.Send(r.env.Ctx, http.MethodPost, path, nil, header, body, nil)
-	if problem, ok := errors.AsType[*cmdline.Problem](err); ok {
+	if problem, ok := errors.AsType[*cmdline.Refusal](err); ok {
 		if problem.Code == wire.CodeVersionConflict || problem.Code == wire.CodeInvalid {
 			return "rejected, as intended: " + problem.Code, nil
 		}

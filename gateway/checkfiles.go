@@ -32,7 +32,7 @@ func checkFiles(prog *program.Program, settings *config.Settings) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 
-	builtin := routes(prog)
+	builtin := routes(prog, settings)
 	for _, rt := range builtin.Routes {
 		isDefined := slices.ContainsFunc(custom.Backends, func(b proxy.Backend) bool { return b.Name == rt.Backend })
 		if rt.Backend != "" && !isDefined {

@@ -7,10 +7,8 @@ package gateway
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strconv"
 	"time"
 
@@ -132,7 +130,7 @@ func front(
 
 // readRoutes returns the routes of the routes file, if there is one, and the built-in routes.
 func readRoutes(prog *program.Program, settings *config.Settings) (proxy.Table, error) {
-	builtin := routes(prog).WithBodies(int64(settings.Roles.MaxBody))
+	builtin := routes(prog, settings)
 	path := config.Of[Config](settings).Routes
 	if path == "" {
 		return builtin, nil
@@ -152,18 +150,8 @@ func readRoutes(prog *program.Program, settings *config.Settings) (proxy.Table, 
 }
 
 // routes returns the routes of the core, the features and the application.
-func routes(p *program.Program) proxy.Table {
-	var features []string
-	for _, f := range p.Features {
-		features = append(features, f.Routes)
-	}
-
-	publicPaths := slices.Collect(maps.Keys(p.PublicQueries()))
-	return proxy.Defaults(features...).
-		WithQueries(p.Paths()...).
-		WithOptionalLogin(publicPaths...).
-		WithComposites(p.Composites...).
-		WithCustomRoutes(p.Routes...)
+func routes(prog *program.Program, settings *config.Settings) proxy.Table {
+	return proxy.Defaults(prog.Endpoints(), prog.Composites, int64(settings.Roles.MaxBody))
 }
 
 // backends returns the backends in this process, and the configured addresses of the roles that run elsewhere.

@@ -31,18 +31,18 @@ func gatewayProcess(t *testing.T, parts ...cqrsflow.Part) (*program.Program, *co
 }
 
 func TestOnlyTheLimitsOfAccountsAreShared(t *testing.T) {
-	prog, _ := gatewayProcess(t, accounts.Part())
-	assert.Equal(t, []string{"accounts", "guesses"}, routes(prog).SharedLimits())
+	prog, settings := gatewayProcess(t, accounts.Part())
+	assert.Equal(t, []string{"accounts", "guesses"}, routes(prog, settings).SharedLimits())
 
-	prog, _ = gatewayProcess(t)
-	assert.Empty(t, routes(prog).SharedLimits(), "without accounts")
+	prog, settings = gatewayProcess(t)
+	assert.Empty(t, routes(prog, settings).SharedLimits(), "without accounts")
 }
 
 // A client that floods the login must not block registrations and password resets at its address.
 func TestOnlyLoginsCountAsGuesses(t *testing.T) {
-	prog, _ := gatewayProcess(t, accounts.Part())
+	prog, settings := gatewayProcess(t, accounts.Part())
 	var paths []string
-	for _, rt := range routes(prog).Routes {
+	for _, rt := range routes(prog, settings).Routes {
 		for _, l := range rt.Limits {
 			if l.Name == "guesses" {
 				paths = append(paths, rt.Path)
@@ -61,8 +61,8 @@ func TestTheReferenceRaisesTheLimitOfLogins(t *testing.T) {
 	custom, err := proxy.ParseTable("routes.yaml", block[1])
 	require.NoError(t, err)
 
-	prog, _ := gatewayProcess(t, accounts.Part())
-	assert.Equal(t, []string{"accounts", "logins"}, custom.Over(routes(prog)).SharedLimits())
+	prog, settings := gatewayProcess(t, accounts.Part())
+	assert.Equal(t, []string{"accounts", "logins"}, custom.Over(routes(prog, settings)).SharedLimits())
 }
 
 func TestASharedLimitInAFileNeedsADatabase(t *testing.T) {

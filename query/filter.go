@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 )
 
 // Equal selects the rows whose field has the value. A repeated field must contain the value. Times cannot be compared

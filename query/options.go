@@ -6,7 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 )
 
 // Option configures a typed read. If an option does not apply to the read, the read returns [event.ErrInvalid]. The

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 )
 
 // Errors of typed reads. A read can also return [event.ErrNotFound], [event.ErrUnavailable] if a retry can succeed,

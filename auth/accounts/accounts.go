@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/user"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
@@ -26,16 +27,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
-var (
-	//go:embed routes.yaml
-	routes string
-	//go:embed identity.cedar
-	policies []byte
-)
+//go:embed identity.cedar
+var policies []byte
 
 const (
 	// role is the name of the process role that serves accounts.
-	role = "identity"
+	role = identity.Backend
 
 	// The key directory and the key file are named after the settings that use them.
 	tokenKeysDir = "token-keys"
@@ -73,8 +70,8 @@ func (c Config) Part() cqrsflow.Part {
 				},
 			}
 		},
-		Policies: []policy.Source{{Name: "identity.cedar", Text: policies}},
-		Routes:   routes,
+		Policies:  []policy.Source{{Name: "identity.cedar", Text: policies}},
+		Endpoints: identity.Endpoints(),
 		Commands: func(prog *program.Program) []program.Command {
 			return []program.Command{
 				{

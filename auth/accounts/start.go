@@ -91,7 +91,6 @@ func serve(services *program.Services, cfg *Config, identityConfig identity.Conf
 		startErasingSubjects(services)
 	}
 
-	served.API.Described = identity.Operations()
 	served.API.Problems = identity.Problems()
 	return served, nil
 }

@@ -11,7 +11,6 @@ package console
 import (
 	"context"
 	"crypto/rand"
-	_ "embed"
 	"encoding/base64"
 	"net/http"
 	"slices"
@@ -33,9 +32,6 @@ type Config struct {
 	Keys string `key:"console.keys" secret:"true" format:"keys" help:"Keys that encrypt the console's cookies, the same in all processes: <id>:<base64 of 32 bytes>, … The first one encrypts; the others only decrypt. Without them, there is no console, unless the application has its own login. 'cqrsflow dev' creates one."`
 }
 
-//go:embed routes.yaml
-var routes string
-
 const keysFile = "console-keys"
 
 // Part adds the console, with the default configuration.
@@ -44,10 +40,10 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name:   "console",
-		Routes: routes,
-		Keys:   func(dir, id string) ([]string, error) { return program.MakeKey(dir, keysFile, id) },
-		Open:   open,
+		Name:      "console",
+		Endpoints: endpoints(),
+		Keys:      func(dir, id string) ([]string, error) { return program.MakeKey(dir, keysFile, id) },
+		Open:      open,
 		Settings: config.Section{
 			Title:  "Console",
 			Struct: c,
@@ -124,5 +120,5 @@ func serve(_ context.Context, services *program.Services) (program.Served, error
 	}
 
 	paths := []string{pages.Root, pages.Root + "/", pages.Links + "/"}
-	return program.Served{Backend: &program.Backend{Name: "console", Handler: console, Paths: paths}}, nil
+	return program.Served{Backend: &program.Backend{Name: backend, Handler: console, Paths: paths}}, nil
 }

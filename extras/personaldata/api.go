@@ -1,8 +1,8 @@
 package personaldata
 
 import (
+	"cmp"
 	"context"
-	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,75 +12,66 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/erasure"
-	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
-	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
-//go:embed routes.yaml
-var routes string
-
-// The paths of the operations. The subject is a query parameter, because its ID may contain any character.
+// The paths of the endpoints, which the subcommands call.
 const (
 	erasePath   = "/v1/personal-data/erase"
 	previewPath = "/v1/personal-data/preview"
 	exportPath  = "/v1/personal-data/export"
 )
 
-// The limits of the parameter "wait". The maximum leaves time for the response within the timeout in routes.yaml.
+// The limits of the parameter "wait". The gateway's timeout leaves time for the response after the longest wait.
 const (
-	minWait = time.Second
-	maxWait = 50 * time.Second
+	minWait        = time.Second
+	maxWait        = 50 * time.Second
+	gatewayTimeout = 60 * time.Second
 )
 
-// operations returns the HTTP operations.
-func (s service) operations() []operator.Operation {
-	const (
-		aboutSubject = "The ID of the data subject."
-		aboutTypes   = "Only the streams of these aggregate types, separated by commas. Required if the subject is a " +
-			"number that is the ID of a stream in several types."
-		aboutWait = "How long to wait for commands and read models, from 1s to 50s. The default is 30s."
-	)
-	targetParams := map[string]string{
-		"subject":    aboutSubject,
-		"aggregates": aboutTypes,
-		"stream":     "Instead of a subject: one stream with all its subjects, as AGGREGATE/ID.",
-		"wait":       aboutWait,
-	}
+// The subject is a query parameter, because its ID may contain any character.
+var (
+	typesParam = api.TextParam("aggregates", "Only the streams of these aggregate types, separated by commas. "+
+		"Required if the subject is a number that is the ID of a stream in several types.")
+	streamParam  = api.TextParam("stream", "Instead of a subject: one stream with all its subjects, as AGGREGATE/ID.")
+	subjectParam = api.TextParam("subject", "The ID of the data subject.")
+	waitParam    = api.TextParam("wait",
+		"How long to wait for commands and read models, from 1s to 50s. The default is 30s.")
+)
 
-	erase := newOperation(s, s.recordAndErase, apidoc.Operation{
-		Method:  http.MethodPost,
-		Path:    erasePath,
-		ID:      "erasePersonalData",
-		Summary: "Erase the personal data of a subject or a stream",
+// table has the endpoints of personal data. Their permissions depend on the tenant of the target.
+var table = api.Table[service]{
+	{
+		Method: http.MethodPost, Path: erasePath, Timeout: gatewayTimeout, Audit: true,
+		Permission: api.ByHandler, Handle: handle(service.recordAndErase),
+		Params: []api.Param{typesParam, streamParam, subjectParam, waitParam, operatorapi.AuthorParam},
+		ID:     "erasePersonalData", Tag: "personal data", Summary: "Erase the personal data of a subject or a stream",
 		About: "This cannot be undone, and needs the permission `personal_data.erase`. The receipt's `status` is " +
 			"`complete`, `pending` or `no_data`. Repeat the request while it is `pending`.",
-		Query:    targetParams,
-		Response: exampleReceipt(StatusComplete, ErasedStream{Aggregate: "booking", ID: "b-1", DestroyedKeys: 2}),
-	})
-	preview := newOperation(s, s.preview, apidoc.Operation{
-		Method:   http.MethodGet,
-		Path:     previewPath,
-		ID:       "previewErasure",
-		Summary:  "List the streams that an erasure would change",
-		About:    "This needs the permission `personal_data.erase`. The `status` is `preview` or `no_data`.",
-		Query:    targetParams,
-		Response: exampleReceipt(statusPreview, ErasedStream{Aggregate: "booking", ID: "b-1", RemainingKeys: 2}),
-	})
-	export := newOperation(s, s.export, apidoc.Operation{
-		Method:   http.MethodGet,
-		Path:     exportPath,
-		ID:       "exportPersonalData",
-		Summary:  "Export the personal data of a subject",
-		About:    "This needs the permission `personal_data.export`.",
-		Query:    map[string]string{"subject": aboutSubject, "aggregates": aboutTypes, "wait": aboutWait},
-		Response: exampleData(),
-		Problems: []string{api.CodeBehind},
-	})
-	return []operator.Operation{erase, preview, export}
+		Responses: api.ReturnsExample(http.StatusOK,
+			exampleReceipt(StatusComplete, ErasedStream{Aggregate: "booking", ID: "b-1", DestroyedKeys: 2})),
+	},
+	{
+		Method: http.MethodGet, Path: previewPath, Timeout: gatewayTimeout, Audit: true,
+		Permission: api.ByHandler, Handle: handle(service.preview),
+		Params: []api.Param{typesParam, streamParam, subjectParam, waitParam},
+		ID:     "previewErasure", Tag: "personal data", Summary: "List the streams that an erasure would change",
+		About: "This needs the permission `personal_data.erase`. The `status` is `preview` or `no_data`.",
+		Responses: api.ReturnsExample(http.StatusOK,
+			exampleReceipt(statusPreview, ErasedStream{Aggregate: "booking", ID: "b-1", RemainingKeys: 2})),
+	},
+	{
+		Method: http.MethodGet, Path: exportPath, Timeout: gatewayTimeout, Audit: true,
+		Permission: api.ByHandler, Handle: handle(service.export),
+		Params: []api.Param{typesParam, subjectParam, waitParam},
+		ID:     "exportPersonalData", Tag: "personal data", Summary: "Export the personal data of a subject",
+		About:     "This needs the permission `personal_data.export`.",
+		Responses: api.ReturnsExample(http.StatusOK, exampleData()), Problems: []string{api.CodeBehind},
+	},
 }
 
 // recordAndErase records who has requested an erasure. The record leaves the target out, because it is kept forever,
@@ -102,41 +93,34 @@ func (s service) recordAndErase(ctx context.Context, target erasure.Target, wait
 	return s.erase(ctx, target, wait)
 }
 
-// newOperation returns an operation that parses its parameters and calls run, which checks the caller's permission.
-func newOperation[Result any](
-	s service,
-	run func(context.Context, erasure.Target, time.Duration) (Result, error),
-	description apidoc.Operation,
-) operator.Operation {
-	description.Tag = "personal data"
-	description.Private = true
-	description.Status = http.StatusOK
-	handle := func(ctx context.Context, args map[string]string) (any, error) {
-		target, err := s.parseTarget(ctx, args["subject"], args["aggregates"], args["stream"])
-		if err != nil {
-			return nil, err
+// handle returns a handler that parses the parameters and calls run, which checks the caller's permission.
+func handle[Result any](
+	run func(service, context.Context, erasure.Target, time.Duration) (Result, error),
+) func(service, *api.Call) error {
+	return func(s service, call *api.Call) error {
+		ctx := operatorapi.WithAuthor(call)
+		param := call.Params.Text
+		target, targetErr := s.parseTarget(ctx, param("subject"), param("aggregates"), param("stream"))
+		wait, waitErr := parseWait(param("wait"))
+		if err := cmp.Or(call.Params.Err(), targetErr, waitErr); err != nil {
+			return err
 		}
 
-		wait, err := parseWait(args["wait"])
-		if err != nil {
-			return nil, err
-		}
-
-		result, err := run(ctx, target, wait)
+		result, err := run(s, ctx, target, wait)
 		if ambiguous, ok := errors.AsType[*ambiguousError](err); ok {
-			return nil, api.Malformed("aggregates", "is required, because "+ambiguous.Error())
+			return api.Malformed("aggregates", "is required, because "+ambiguous.Error())
 		}
-		if description.Method == http.MethodPost && api.IsUnavailable(err) {
+		if call.Request.Method == http.MethodPost && api.IsUnavailable(err) {
 			// The usual text promises that nothing was changed.
-			problem := api.NewProblem(api.CodeUnavailable,
-				readstore.Reason(err)+" The erasure may have begun; repeat the request to complete it.")
-			return nil, &api.CausedProblem{Problem: problem, Cause: err}
+			detail := readstore.Reason(err) + " The erasure may have begun; repeat the request to complete it."
+			return api.NewProblem(api.CodeUnavailable, detail).Because(err)
+		}
+		if err != nil {
+			return err
 		}
 
-		return result, err
+		return call.WriteJSON(http.StatusOK, result)
 	}
-
-	return operator.Operation{Operation: description, ChecksPermission: true, Handle: handle}
 }
 
 // parseTarget returns the target that the parameters "subject", "aggregates" and "stream" select.

@@ -42,7 +42,7 @@ func (f *apiFlags) call(env *cmdline.Env, method, path string, query url.Values,
 	query.Set("wait", f.Wait.String())
 	ctx := principal.WithTenant(env.Ctx, f.Tenant)
 	err = cmdline.API(settings).Call(ctx, method, path, query, nil, result)
-	if problem, ok := errors.AsType[*cmdline.Problem](err); ok && problem.Code == api.CodeNoTenant {
+	if problem, ok := errors.AsType[*cmdline.Refusal](err); ok && problem.Code == api.CodeNoTenant {
 		return cmdline.UsageError{Err: errors.New("the data belongs to tenants; name one with --tenant")}
 	}
 
@@ -106,7 +106,7 @@ func explainUnfinished(ctx context.Context, err error) error {
 		return errors.New("interrupted: " + advice)
 	}
 
-	if problem, ok := errors.AsType[*cmdline.Problem](err); ok && problem.Status < http.StatusInternalServerError {
+	if problem, ok := errors.AsType[*cmdline.Refusal](err); ok && problem.Status < http.StatusInternalServerError {
 		return err
 	}
 

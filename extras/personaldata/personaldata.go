@@ -64,7 +64,7 @@ func (c Config) Part() cqrsflow.Part {
 		Open:   open,
 
 		Consumers: consumers,
-		Routes:    routes,
+		Endpoints: table.Endpoints(),
 		Commands:  subcommands,
 
 		Doctor:    doctor,
@@ -172,7 +172,7 @@ func connect(ctx context.Context, env *process.Env, store *keystore.Store) error
 // serve returns the HTTP operations, and starts the background work of the role "project".
 func serve(ctx context.Context, services *program.Services, store *keystore.Store) (program.Served, error) {
 	s := service{services}
-	served := program.Served{API: api.Extensions{Operations: s.operations()}}
+	served := program.Served{API: api.Extensions{Routes: table.Routes(s)}}
 	if !services.Has(config.RoleProject) {
 		return served, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/erasure"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -22,7 +23,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
 const (
@@ -144,17 +144,12 @@ func (s service) authorize(ctx context.Context, action string, target erasure.Ta
 		caller = caller.OutsideTenant()
 	}
 
-	if s.Policies == nil || s.Policies.Scope(caller, action).IsAll() {
+	if s.Guard.Scope(caller, action).IsAll() {
 		return nil
 	}
 
-	queries, err := s.Queries()
-	if err != nil {
-		return err
-	}
-
-	queries.LogDenial(ctx, reads.Origin{}, action, "permission_denied", s.Policies.DeniedBy(caller, action))
-	return &reads.DeniedError{Detail: "You may not do this."}
+	s.Guard.LogDenial(ctx, access.Origin{}, action, "permission_denied", s.Policies.DeniedBy(caller, action))
+	return &access.DeniedError{Detail: "You may not do this."}
 }
 
 // auditLog returns the logger for the audit trail of a call. Its lines contain IDs, and never personal fields.

@@ -16,9 +16,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// minBatchBodyLimit is the lowest size limit, in bytes, for a request with a batch of commands.
-const minBatchBodyLimit = 16 << 20
-
 // startAPI starts the "api" role, and returns its HTTP API for commands and queries. The role also runs the deadlines
 // and the application's workers.
 func (a *App) startAPI(
@@ -65,24 +62,26 @@ func (a *App) apiConfig(ctx context.Context, services *program.Services) (apiser
 
 	maxBody := int64(a.settings.Roles.MaxBody)
 	return apiserver.Config{
-		Aggregates:   prog.Open(),
-		Topics:       describeTopics(prog.Logs, a.settings.General.Prefix),
-		Comments:     prog.Comments,
-		Composites:   prog.Composites,
-		Routes:       routes,
-		Reads:        queries,
-		Commands:     publisher,
-		Signer:       services.Signer(principal.Principal{Kind: principal.Service}),
-		Preparer:     services.Senders.Preparer,
-		Admin:        services.Consumers.Admin,
-		Monitor:      services.Consumers.Monitor,
-		Authenticate: services.Authenticate,
-		ForeignLogin: services.Login != nil,
-		Proxies:      services.Proxies(),
-		Streams:      services.Streams,
-		MaxBody:      maxBody,
-		MaxBatchBody: max(minBatchBodyLimit, maxBody),
-		MaxCommand:   maxsize.Command(int(a.settings.Processor.EventBytes)),
+		Aggregates:       prog.Open(),
+		Topics:           describeTopics(prog.Logs, a.settings.General.Prefix),
+		Comments:         prog.Comments,
+		Composites:       prog.Composites,
+		CustomRoutes:     routes,
+		FeatureEndpoints: prog.FeatureEndpoints(),
+		Guard:            services.Guard,
+		Reads:            queries,
+		Commands:         publisher,
+		Signer:           services.Signer(principal.Principal{Kind: principal.Service}),
+		Preparer:         services.Senders.Preparer,
+		Admin:            services.Consumers.Admin,
+		Monitor:          services.Consumers.Monitor,
+		Authenticate:     services.Authenticate,
+		ForeignLogin:     services.Login != nil,
+		Proxies:          services.Proxies(),
+		Streams:          services.Streams,
+		MaxBody:          maxBody,
+		MaxBatchBody:     max(api.DefaultMaxBatchBody, maxBody),
+		MaxCommand:       maxsize.Command(int(a.settings.Processor.EventBytes)),
 		Reactions: func(e *event.Envelope) []string {
 			return consumerserver.ReactionIDs(prog.Reactors, prog.Deadlines, e)
 		},

@@ -8,8 +8,6 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
@@ -19,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
@@ -151,7 +150,7 @@ func (a *App) afterStart(ctx context.Context, system *System) error {
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	system := a.run.system.Load()
 	if system == nil {
-		httpserver.Unavailable("The service has not started yet.").Write(w, r, httpserver.TraceOf(r.Header).TraceID)
+		api.Unavailable("The service has not started yet.").Write(w, r, api.TraceOf(r.Header).TraceID)
 		return
 	}
 

@@ -36,7 +36,8 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producer
 	a := newApp(cfg.Program, cfg.Settings, Options{Logger: cfg.Logger})
 	group := lifecycle.New(lifecycle.Config{Logger: slog.New(slog.DiscardHandler)})
 	host := &process.Host{Settings: cfg.Settings, Log: cfg.Logger, Group: group}
-	env := &process.Env{Host: host, Authorization: process.Authorization{CommandKeys: cfg.Keys}}
+	authorization := process.Authorization{CommandKeys: cfg.Keys, Guard: cfg.Program.NewGuard(nil, cfg.Logger)}
+	env := &process.Env{Host: host, Authorization: authorization}
 
 	senders := a.newSenders(env, func(context.Context) (*producerserver.Publisher, error) { return cfg.Publisher, nil })
 	database := sync.OnceValues(func() (pg.DB, error) { return connectDatabase(ctx, host) })

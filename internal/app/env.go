@@ -99,6 +99,7 @@ func (a *App) newEnv(
 		return nil, err
 	}
 
+	authorization.Guard = a.program.NewGuard(authorization.Policies, host.Log)
 	client, err := connectKafka(host, kafka, members)
 	if err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -143,7 +144,7 @@ func (rt router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	if rt.api == nil {
-		httpserver.NotFound("There is nothing at this path.").Write(w, r, httpserver.TraceOf(r.Header).TraceID)
+		api.NewProblem(api.CodeNotFound, "There is nothing at this path.").Write(w, r, api.TraceOf(r.Header).TraceID)
 		return
 	}
 

@@ -9,6 +9,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -76,7 +77,7 @@ func (a *App) queryConfig(env *process.Env, pool pg.DB, cipher personal.Cipher) 
 		Pool:       pool,
 		Direct:     env.Settings.Postgres.Direct(),
 		Cipher:     cipher,
-		Policies:   env.Policies,
+		Guard:      env.Guard,
 		Logger:     env.Log,
 	}
 }
@@ -132,8 +133,8 @@ func (a *App) Tenants(ctx context.Context, aggregate string) (_ []string, err er
 	}
 
 	caller := principal.FromContext(ctx)
-	if !caller.MayChooseTenant() || !service.Scope(caller, lists[i].Type.Plural+"."+actionRead).IsAll() {
-		return nil, &reads.DeniedError{Detail: "You may not see this."}
+	if !caller.MayChooseTenant() || !system.Guard.Scope(caller, access.Read.Action(lists[i].Type)).IsAll() {
+		return nil, &access.DeniedError{Detail: "You may not see this."}
 	}
 
 	pool, err := system.database()

@@ -161,7 +161,9 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 	}
 
 	forOperators := consumerserver.HTTPConfig{Admin: groups.Admin, Monitor: groups.Monitor, Aggregates: prog.Open()}
-	consumerserver.MountOnOperationsPort(env.Ops, forOperators, env.Log)
+	if err := consumerserver.MountOnOperationsPort(env.Ops, forOperators, env.Log); err != nil {
+		return nil, err
+	}
 
 	system := &System{
 		Services:       services,

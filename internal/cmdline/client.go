@@ -15,10 +15,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -35,11 +35,11 @@ type Client struct {
 	by string
 }
 
-// Problem is an error response in the format of RFC 9457.
-type Problem httpserver.Problem
+// Refusal is the problem with which a server has responded, with a text for the terminal.
+type Refusal struct{ api.Problem }
 
 // Error includes the invalid fields, if the response lists any, and the path if the status is 404.
-func (p *Problem) Error() string {
+func (p *Refusal) Error() string {
 	text := cmp.Or(p.Detail, p.Title)
 	if len(p.Errors) > 0 {
 		fields := make([]string, len(p.Errors))
@@ -77,6 +77,15 @@ func (c Client) Post(ctx context.Context, path string, request, result any) erro
 	return c.Send(ctx, http.MethodPost, path, nil, http.Header{"Content-Type": {"application/json"}}, body, result)
 }
 
+// Exchange implements operatorapi.Client. Send describes the errors.
+func (c Client) Exchange(ctx context.Context, method, target string, body, result any) error {
+	if body != nil {
+		return c.Post(ctx, target, body, result)
+	}
+
+	return c.Call(ctx, method, target, nil, nil, result)
+}
+
 // Call sends a request without a body. Send describes the result parameter and the errors.
 func (c Client) Call(ctx context.Context, method, path string, query url.Values, header http.Header, result any) error {
 	return c.Send(ctx, method, path, query, header, nil, result)
@@ -85,7 +94,7 @@ func (c Client) Call(ctx context.Context, method, path string, query url.Values,
 // Send sends a request and decodes the JSON response into result, unless result is nil. If result is an io.Writer, Send
 // copies the response body to it instead.
 //
-// If the server rejects the request, the error is a *Problem. If the server does not respond, the error wraps
+// If the server rejects the request, the error is a *Refusal. If the server does not respond, the error wraps
 // event.ErrUnavailable and names the setting to check.
 func (c Client) Send(
 	ctx context.Context,
@@ -111,7 +120,7 @@ func (c Client) Send(
 	}
 
 	if tenant := principal.Tenant(ctx); tenant != "" {
-		req.Header.Set(api.TenantHeader, tenant)
+		req.Header.Set(access.TenantHeader, tenant)
 	}
 	if err := c.identify(ctx, req.Header); err != nil {
 		return err
@@ -137,7 +146,7 @@ func (c Client) Send(
 	}
 
 	if resp.StatusCode >= http.StatusBadRequest {
-		problem := &Problem{}
+		problem := &Refusal{}
 		if json.Unmarshal(respBody, problem) != nil || problem.Code == "" {
 			return fmt.Errorf("%s %s returned %s: check that %s is a process with the required role",
 				method, secret.RedactURL(target), resp.Status, config.Name(c.setting))
@@ -185,7 +194,7 @@ func (c Client) identify(ctx context.Context, header http.Header) (err error) {
 	return nil
 }
 
-func (c Client) explainUnauthorized(problem *Problem) error {
+func (c Client) explainUnauthorized(problem *Refusal) error {
 	switch {
 	case c.login != nil:
 		return fmt.Errorf("%w; %s", problem, loginHint)

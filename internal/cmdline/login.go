@@ -98,7 +98,7 @@ func (l *Login) End(ctx context.Context) error {
 		return err
 	}
 
-	problem, isProblem := errors.AsType[*Problem](endErr)
+	problem, isProblem := errors.AsType[*Refusal](endErr)
 	if endErr == nil || (isProblem && problem.Status == http.StatusUnauthorized) {
 		return nil
 	}

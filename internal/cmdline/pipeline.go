@@ -1,17 +1,8 @@
 package cmdline
 
-import (
-	"context"
-	"net/http"
-	"net/url"
-	"strings"
+import "github.com/cqrsflow/cqrsflow/internal/config"
 
-	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/operator"
-)
-
-// Pipeline is a client for the API for operators, on either port. Paths are relative to operator.Prefix, such as
-// /jobs.
+// Pipeline is an operatorapi.Client, for either port.
 type Pipeline struct {
 	Client
 	// IsUser is true if the client calls the public port as a user.
@@ -42,13 +33,7 @@ func (f *OpsFlags) Pipeline(env *Env, subcommandName string) (Pipeline, error) {
 		client = Ops(settings)
 	}
 
-	client.Base = strings.TrimRight(client.Base, "/") + operator.Prefix
 	return Pipeline{Client: client, IsUser: isUser, Settings: settings}, nil
-}
-
-// Change requests a verb for one consumer, such as "pause". Send describes the result parameter and the errors.
-func (p Pipeline) Change(ctx context.Context, consumer, verb string, query url.Values, result any) error {
-	return p.Call(ctx, http.MethodPost, operator.ConsumerPath(consumer, verb), query, nil, result)
 }
 
 // userPipeline is like UserAPI, unless ops.url has a higher precedence than server. For example, a flag may name

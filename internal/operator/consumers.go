@@ -1,8 +1,30 @@
 package operator
 
-import "time"
+import (
+	"context"
+	"time"
 
-// ConsumerList is the response to GET /v1/pipeline/consumers.
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// ConsumerAdmin has the verbs for consumers of all kinds.
+type ConsumerAdmin interface {
+	List(context.Context, ListRequest) (ConsumerList, error)
+	Pause(context.Context, PauseRequest) (Changed, error)
+	Resume(context.Context, ResumeRequest) (Changed, error)
+	Seek(context.Context, SeekRequest) (SeekPlan, error)
+	Forget(context.Context, ForgetRequest) (Changed, error)
+}
+
+// ListRequest selects one consumer, or the consumers of one stream. The zero value selects all consumers.
+type ListRequest struct {
+	Consumer string
+	// Aggregate is the stream's aggregate type or boundary.
+	Aggregate string
+	Stream    event.StreamKey
+}
+
+// ConsumerList is the response to a ListRequest.
 type ConsumerList struct {
 	Items   []ConsumerStatus `json:"items" nullable:"false"`
 	Unknown string           `json:"unknown,omitempty" doc:"Why the list may lack consumers that the application no longer has. Absent if it is complete."`

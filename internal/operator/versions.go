@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"time"
 )
@@ -23,7 +24,19 @@ const (
 	VersionVerifying VersionState = "verifying"
 )
 
-// VersionList is the response to GET /v1/pipeline/versions.
+// VersionAdmin has the verbs for the versions of read models. They record a request in the store, where the processes
+// that write the read model find it. The process that serves the request does not have to be one of them.
+type VersionAdmin interface {
+	ListVersions(context.Context) (VersionList, error)
+	Rebuild(context.Context, VersionRequest) (VersionResult, error)
+	RollBack(context.Context, VersionRequest) (VersionResult, error)
+	CancelRebuild(context.Context, VersionRequest) (VersionResult, error)
+	DropVersion(context.Context, VersionRequest) (VersionResult, error)
+	Size(context.Context, VersionRequest) (Size, error)
+	CountRows(context.Context, VersionRequest) (RowCountList, error)
+}
+
+// VersionList has the versions of all read models.
 type VersionList struct {
 	Items []ProjectionVersion `json:"items" nullable:"false"`
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // DrainTimeout is how long requests and batches may continue when the process stops. It is shorter than the timeout of
@@ -92,8 +92,8 @@ func (h *Host) fillSecret(value *string, file string, ensure func(path string) (
 }
 
 // Proxies returns the trusted proxies in front of this process.
-func (h *Host) Proxies() httpserver.Proxies {
-	var proxies httpserver.Proxies
+func (h *Host) Proxies() api.Proxies {
+	var proxies api.Proxies
 	for _, text := range h.Settings.Roles.Proxies {
 		if network, err := config.ParseNetwork(text); err == nil { // The setting was validated when it was loaded.
 			proxies = append(proxies, network)

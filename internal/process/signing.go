@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -18,6 +19,8 @@ type Authorization struct {
 	CommandKeys *signature.Keyring
 	// Policies authorize requests. The field is nil if policies are turned off.
 	Policies *policy.Engine
+	// Guard checks the permissions of callers with these policies.
+	Guard *access.Guard
 }
 
 // Signer returns a signer that signs commands as a principal. It returns nil if there are no keys, which happens only

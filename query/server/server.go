@@ -9,7 +9,7 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
@@ -64,14 +64,14 @@ type Config struct {
 	// Cipher decrypts personal fields. It is nil in a program without personal data.
 	Cipher personal.Cipher
 
-	// Policies decide the permissions of callers. If nil, every caller may do and see everything.
-	Policies *policy.Engine
+	// Guard checks the permissions of callers. Required.
+	Guard *access.Guard
 	// HasLogin reports whether callers are authenticated. If so, all anonymous callers share one quota.
 	HasLogin bool
 	// Partitions returns the number of partitions of an aggregate type's topics. A position in a partition that does
 	// not exist is rejected. If nil, all partitions are accepted.
 	Partitions func(aggregate string) int32
-	// Logger receives the audit log of denials. Required.
+	// Logger is required.
 	Logger *slog.Logger
 }
 

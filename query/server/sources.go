@@ -31,23 +31,21 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 	history := readstore.NewHistory(c.Pool, c.Cipher, c.Aggregates...)
 	connections := int(c.Pool.Config().MaxConns)
 	sources := Sources{
-		Aggregates:  c.Aggregates,
-		Partitions:  c.Partitions,
-		History:     history,
-		DeadLetters: history,
-		Progress:    map[string]readstore.Progress{readstore.HistoryModel.Name: waiter.Of(readstore.HistoryModel)},
-		Watch:       waiter.Watch,
-		LiveRuns:    connections / liveShareDivisor,
-		Guard:       waiter.Guard,
-		IsFilling:   waiter.IsFilling,
-		IsRefilling: waiter.IsRefilling,
-		Gaps:        waiter.Gaps,
-		Connections: connections,
-		HasLogin:    c.HasLogin,
-		Logger:      c.Logger,
-	}
-	if c.Policies != nil {
-		sources.Access = c.Policies
+		Aggregates:    c.Aggregates,
+		Partitions:    c.Partitions,
+		History:       history,
+		DeadLetters:   history,
+		Progress:      map[string]readstore.Progress{readstore.HistoryModel.Name: waiter.Of(readstore.HistoryModel)},
+		Watch:         waiter.Watch,
+		LiveRuns:      connections / liveShareDivisor,
+		GuardProgress: waiter.Guard,
+		IsFilling:     waiter.IsFilling,
+		IsRefilling:   waiter.IsRefilling,
+		Gaps:          waiter.Gaps,
+		Connections:   connections,
+		HasLogin:      c.HasLogin,
+		Guard:         c.Guard,
+		Logger:        c.Logger,
 	}
 
 	sources.EventWatchers = map[string]*readstore.StreamWatcher{}

@@ -1,85 +1,67 @@
 package experiments
 
 import (
-	"context"
+	"net/http"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
-	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
-	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/results"
 )
 
-// endpoints returns the query endpoints of the HTTP API.
-func endpoints(model readstore.Model, reader results.Reader, follower *assignments.Follower) []api.Endpoint {
-	all := []api.Endpoint{{
-		Path: "/v1/experiments", ID: "listExperiments", Summary: "List experiments", Reads: model, Paged: true,
-		Params: []api.EndpointParam{
-			{
-				Name:  "status",
-				About: "Only experiments with this status.",
-				OneOf: []string{experiment.Defined, experiment.Running, experiment.Stopped},
-			},
+// readAction is the action in policies that permits the queries.
+const readAction = "experiments.read"
+
+var statuses = []string{experiment.Defined, experiment.Running, experiment.Stopped}
+
+// table has the queries of the HTTP API.
+var table = api.Table[handler]{
+	{
+		Method: http.MethodGet, Path: "/v1/experiments", Kind: api.Query,
+		Permission: api.AllRows(readAction), Handle: handler.list,
+		Params: []api.Param{
+			api.ChoiceParam("status", "Only experiments with this status.", statuses...),
+			api.LimitParam, api.CursorParam,
 		},
-		Handle: func(ctx context.Context, r api.EndpointRequest) (api.EndpointResponse, error) {
-			page, err := reader.List(ctx, r.Params["status"], r.Cursor, r.Limit)
-			return api.EndpointResponse{States: page.Items, Cursor: page.Cursor}, err
-		},
-	}, {
-		Path:    "/v1/experiments/{id}",
-		ID:      "getExperiment",
-		Summary: "Get an experiment",
-		About:   "The ETag is the experiment's version.",
-		Reads:   model,
-		Handle: func(ctx context.Context, r api.EndpointRequest) (api.EndpointResponse, error) {
-			found, err := reader.Get(ctx, r.Stream)
-			return api.EndpointResponse{States: found}, err
-		},
-	}, {
-		Path:     "/v1/experiments/{id}/results",
-		ID:       "experimentResults",
-		Summary:  "Get the results of an experiment",
-		Reads:    model,
-		Response: experiment.Report{},
+		ID: "listExperiments", Tag: "experiments", Summary: "List experiments",
+		Responses: api.Returns[api.StatePage](), Of: aggregate,
+	},
+	{
+		Method: http.MethodGet, Path: "/v1/experiments/{id}", Kind: api.Query,
+		Permission: api.AllRows(readAction), Handle: handler.get,
+		ID: "getExperiment", Tag: "experiments", Summary: "Get an experiment",
+		About:     "The ETag is the experiment's version.",
+		Responses: api.Returns[api.State](), Of: aggregate, Problems: []string{api.CodeNotFound},
+	},
+	{
+		Method: http.MethodGet, Path: "/v1/experiments/{id}/results", Kind: api.Query,
+		Permission: api.AllRows(readAction), Handle: handler.results,
+		ID: "experimentResults", Tag: "experiments", Summary: "Get the results of an experiment",
 		About: "The verdict according to the plan, and the numbers behind it. The verdict is `blocked`, with " +
 			"reasons, if the numbers cannot be trusted.",
-		Handle: func(ctx context.Context, r api.EndpointRequest) (api.EndpointResponse, error) {
-			report, err := reader.Results(ctx, r.Stream)
-			if err != nil {
-				return api.EndpointResponse{Body: report}, err
-			}
-
-			// A unit, such as a customer, takes part only in the earliest experiment that covers it. Earlier
-			// experiments may therefore be the reason why this experiment has too few units for a verdict.
-			if report.Verdict == experiment.Undecided || report.Verdict == experiment.Blocked {
-				for _, other := range follower.StartedBefore(r.Stream) {
-					detail := "experiment " + other + " was started before this one, and takes the units that it covers"
-					reason := experiment.Reason{Code: experiment.UnitsTaken, Detail: detail}
-					report.Reasons = append(report.Reasons, reason)
-				}
-			}
-
-			return api.EndpointResponse{Body: report}, nil
+		Responses: api.Returns[experiment.Report](), Problems: []string{api.CodeNotFound},
+	},
+	{
+		Method: http.MethodGet, Path: "/v1/experiments/{id}/assignment", Kind: api.Query, NoReadModel: true,
+		Permission: api.ByHandler, Handle: handler.assignment,
+		Params: []api.Param{
+			api.TextParam("unit", "The ID of the customer, stream or user, depending on the unit of the plan.").
+				AsRequired(),
 		},
-	}, {
-		Path:     "/v1/experiments/{id}/assignment",
-		ID:       "experimentAssignment",
-		Summary:  "Get the variant that a unit sees",
-		Response: experiment.Shown{},
+		ID: "experimentAssignment", Tag: "experiments", Summary: "Get the variant that a unit sees",
 		About: "The variant is computed from the plan, and is the same on every server. This request changes " +
 			"nothing: a unit counts only once it sends a command.",
-		Params: []api.EndpointParam{
-			{Name: "unit", About: "The ID of the customer, stream or user, depending on the unit of the plan."},
-		},
-		Self: "unit", // users need no permission to query their own variant
-		Handle: func(_ context.Context, r api.EndpointRequest) (api.EndpointResponse, error) {
-			shown, err := follower.Variant(r.Stream, r.Params["unit"])
-			return api.EndpointResponse{Body: shown}, err
-		},
-	}}
-	for i := range all {
-		all[i].Action = "experiments.read"
-		all[i].Of = aggregate
+		Responses: api.Returns[experiment.Shown](), Problems: []string{api.CodeNotFound},
+	},
+}
+
+// endpoints returns the queries, and the commands that change a plan. The API serves these commands like those of any
+// aggregate, but the gateway audits them.
+func endpoints() []api.Endpoint {
+	all := table.Endpoints()
+	for _, command := range []string{"define", "start", "widen", "stop"} {
+		all = append(all, api.Endpoint{
+			Method: http.MethodPost, Path: "/v1/experiments/{id}/" + command, Kind: api.Command,
+			Permission: api.ByHandler, Audit: true,
+		})
 	}
 
 	return all

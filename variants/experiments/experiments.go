@@ -8,7 +8,6 @@ package experiments
 
 import (
 	"context"
-	_ "embed"
 
 	"github.com/cqrsflow/cqrsflow"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
@@ -29,9 +28,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/results"
 )
 
-//go:embed routes.yaml
-var routes string
-
 // Part returns the part that adds experiments to an application: the aggregate type "experiment", its projection, the
 // endpoints below /v1/experiments, and the subcommand `experiment`.
 func Part() cqrsflow.Part {
@@ -41,7 +37,7 @@ func Part() cqrsflow.Part {
 		Consumers: func(p *program.Program, _ *config.Settings) []consumerserver.Definition {
 			return []consumerserver.Definition{{Projection: projection(p.Open()), Kind: consumerinfo.Projection}}
 		},
-		Routes: routes,
+		Endpoints: endpoints(),
 		Commands: func(*program.Program) []program.Command {
 			return []program.Command{
 				{
@@ -100,7 +96,7 @@ func open(_ context.Context, prog *program.Program, env *process.Env) (program.E
 	if env.Has(config.RoleAPI) {
 		extension.Models = []readstore.Model{readModel(prog)}
 		extension.Serve = func(_ context.Context, services *program.Services) (program.Served, error) {
-			return serve(services, follower), nil
+			return serve(services, follower)
 		}
 	}
 
@@ -113,11 +109,16 @@ func readModel(prog *program.Program) readstore.Model {
 }
 
 // serve adds experiments to the API, and stops them at their planned ends.
-func serve(services *program.Services, follower *assignments.Follower) program.Served {
+func serve(services *program.Services, follower *assignments.Follower) (program.Served, error) {
+	queries, err := services.Queries()
+	if err != nil {
+		return program.Served{}, err
+	}
+
 	exposedTypes := services.Program.Open()
 	reader := results.NewReader(services.Consumers.Store.Pool())
 	var added api.Extensions
-	added.Endpoints = endpoints(readModel(services.Program), reader, follower)
+	added.Routes = table.Routes(handler{guard: services.Guard, queries: queries, reader: reader, follower: follower})
 	added.Assigner = assigner{follower}
 	added.Check = func(t *aggregates.Type, command any) *event.FieldError {
 		if t != aggregate {
@@ -129,7 +130,7 @@ func serve(services *program.Services, follower *assignments.Follower) program.S
 	services.GoWhenReady("planned ends of experiments", func(ctx context.Context) {
 		endExperiments(ctx, services, follower)
 	})
-	return program.Served{API: added}
+	return program.Served{API: added}, nil
 }
 
 // assigner is the api.Assigner of the running experiments.

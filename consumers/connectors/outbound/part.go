@@ -11,9 +11,9 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -122,8 +122,8 @@ func (s Spec) checkRules() error {
 }
 
 // describe returns the description of the topic for the AsyncAPI document.
-func (s Spec) describe() apidoc.OutboundTopic {
-	topic := apidoc.OutboundTopic{
+func (s Spec) describe() api.OutboundTopic {
+	topic := api.OutboundTopic{
 		Name:        s.Name,
 		Topic:       s.Topic,
 		Description: s.Description,

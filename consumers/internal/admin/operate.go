@@ -16,9 +16,15 @@ import (
 
 var errNoKafka = fmt.Errorf("%w: this process does not use Kafka; use a process with the role api", event.ErrNotFound)
 
-// List returns the status of one consumer or, if the name is empty, of all consumers, including the removed ones. A
-// server that fails or hangs causes no error: the result says what is unknown.
-func (a *Admin) List(ctx context.Context, name string) (list operator.ConsumerList, _ error) {
+// List returns the status of the selected consumers. A list of all consumers includes the removed ones. Unless a stream
+// is selected, a server that fails or hangs causes no error: the result says what is unknown.
+func (a *Admin) List(ctx context.Context, request operator.ListRequest) (list operator.ConsumerList, err error) {
+	if request.Stream != "" {
+		list.Items, err = a.listForStream(ctx, request.Aggregate, request.Stream)
+		return list, err
+	}
+
+	name := request.Consumer
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
 
@@ -69,9 +75,9 @@ func (a *Admin) certainStatus(ctx context.Context, name string) (operator.Consum
 	return status, nil
 }
 
-// ListForStream returns the statuses of the consumers of a log, with the positions at which the paused ones continue in
+// listForStream returns the statuses of the consumers of a log, with the positions at which the paused ones continue in
 // the partition of a stream.
-func (a *Admin) ListForStream(
+func (a *Admin) listForStream(
 	ctx context.Context, log string, stream event.StreamKey,
 ) ([]operator.ConsumerStatus, error) {
 	measurement, err := a.Measure(ctx, Scope{Consumers: a.Consumers})

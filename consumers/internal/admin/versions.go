@@ -19,17 +19,17 @@ import (
 
 // ListVersions returns the versions of all projections and search indexes. It needs PostgreSQL. If Kafka fails or
 // hangs, the result says what is unknown.
-func (a *Admin) ListVersions(ctx context.Context) ([]operator.ProjectionVersion, error) {
+func (a *Admin) ListVersions(ctx context.Context) (operator.VersionList, error) {
 	models := slices.DeleteFunc(a.Versioned(), func(s *Versioned) bool { return !s.Kind().IsReadModel() })
 	list := []operator.ProjectionVersion{}
 	if len(models) == 0 {
-		return list, nil
+		return operator.VersionList{Items: list}, nil
 	}
 
 	for i, extent := range a.readExtents(ctx, models) {
 		versions, err := a.versionsOf(ctx, models[i], extent)
 		if err != nil {
-			return nil, err
+			return operator.VersionList{}, err
 		}
 
 		list = append(list, versions...)
@@ -37,7 +37,7 @@ func (a *Admin) ListVersions(ctx context.Context) ([]operator.ProjectionVersion,
 
 	a.addGroupStates(ctx, list)
 	a.addVersionProblems(ctx, list)
-	return list, nil
+	return operator.VersionList{Items: list}, nil
 }
 
 // extent contains the ends of the partitions that a read model reads, or the reason why they are unknown.
@@ -237,17 +237,17 @@ func (s *Versioned) cancelRebuild(ctx context.Context) (operator.VersionResult, 
 
 // CountRows counts the rows of a projection's tables, in the active version and in the version that it replaced. It
 // returns nil for a search index.
-func (a *Admin) CountRows(ctx context.Context, request operator.VersionRequest) ([]operator.RowCount, error) {
+func (a *Admin) CountRows(ctx context.Context, request operator.VersionRequest) (operator.RowCountList, error) {
+	list := operator.RowCountList{Items: []operator.RowCount{}}
 	projection, err := a.ReadModel(request.Projection)
-	if err != nil {
-		return nil, err
+	// The table of a search index contains only the name of the index.
+	if err != nil || projection.Kind() == consumerinfo.Index {
+		return list, err
 	}
 
-	if projection.Kind() == consumerinfo.Index { // The table of a search index contains only the name of the index.
-		return nil, nil
-	}
-
-	return a.Store.Counts(ctx, request.Projection)
+	counts, err := a.Store.Counts(ctx, request.Projection)
+	list.Items = append(list.Items, counts...)
+	return list, err
 }
 
 // sizer is a rebuild.Store that has rows or documents.

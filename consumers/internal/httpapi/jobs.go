@@ -12,17 +12,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
-func (h *handler) listJobs(ctx context.Context, call *api.Call) (page jobs.Page, _ error) {
-	request, err := listRequestOf(call.Params)
-	if err != nil {
-		return page, err
-	}
-
+func (h *handler) Jobs(ctx context.Context, request jobs.ListRequest) (page jobs.Page, err error) {
 	v := h.viewerOf(ctx)
-	if request.Stream != "" {
-		if request.Stream, err = h.visibleStream(v, request.Stream); err != nil {
-			return page, err
-		}
+	if request.Stream, err = h.visibleStream(v, request.Stream); err != nil {
+		return page, err
 	}
 
 	request.IsVisible = v.sees
@@ -37,26 +30,23 @@ func (h *handler) listJobs(ctx context.Context, call *api.Call) (page jobs.Page,
 	return page, nil
 }
 
-func (h *handler) listFinishedJobs(ctx context.Context, call *api.Call) (page jobs.FinishedPage, _ error) {
-	request, err := finishedRequestOf(call.Params)
-	if err != nil {
-		return page, err
-	}
-
+func (h *handler) FinishedJobs(ctx context.Context, request jobs.FinishedRequest) (page jobs.FinishedPage, err error) {
 	v := h.viewerOf(ctx)
-	if request.Stream != "" {
-		if request.Stream, err = h.visibleStream(v, request.Stream); err != nil {
-			return page, err
-		}
+	if request.Stream, err = h.visibleStream(v, request.Stream); err != nil {
+		return page, err
 	}
 
 	request.Visible = v.visibility()
 	return h.Admin.FinishedJobs(ctx, request)
 }
 
-// visibleStream returns the name of a stream with its tenant. It fails if the name is wrong or the stream is not
-// visible, because an empty list would say that the stream has no unfinished work.
+// visibleStream returns the name of a stream with its tenant, or "" for no name. It fails if the name is wrong or the
+// stream is not visible, because an empty list would say that the stream has no unfinished work.
 func (h *handler) visibleStream(v viewer, name string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+
 	parts := strings.Split(name, "/")
 	if len(parts) == 2 {
 		parts = slices.Insert(parts, 0, "")
@@ -66,7 +56,7 @@ func (h *handler) visibleStream(v viewer, name string) (string, error) {
 	}
 
 	address := event.Address{Tenant: parts[0], Aggregate: parts[1], Stream: event.StreamID(parts[2])}
-	for _, typ := range h.Aggregates {
+	for _, typ := range h.aggregates {
 		switch address.Aggregate {
 		case typ.Name, typ.Plural:
 			address = typ.At(cmp.Or(address.Tenant, v.tenant), address.Stream)
@@ -85,8 +75,8 @@ func (h *handler) visibleStream(v viewer, name string) (string, error) {
 	return address.String(), nil
 }
 
-func (h *handler) showJob(ctx context.Context, call *api.Call) (jobs.Details, error) {
-	id, err := jobIDOf(call.Params)
+func (h *handler) Job(ctx context.Context, id jobs.ID) (jobs.Details, error) {
+	id, err := jobs.ParseID(string(id))
 	if err != nil {
 		return jobs.Details{}, err
 	}
@@ -125,17 +115,10 @@ func (h *handler) showJob(ctx context.Context, call *api.Call) (jobs.Details, er
 	return details, nil
 }
 
-func (h *handler) listActions(ctx context.Context, call *api.Call) (page jobs.ActionPage, _ error) {
-	request, err := actionsRequestOf(call.Params)
-	if err != nil {
-		return page, err
-	}
-
+func (h *handler) Actions(ctx context.Context, request jobs.ActionsRequest) (page jobs.ActionPage, err error) {
 	v := h.viewerOf(ctx)
-	if request.Stream != "" {
-		if request.Stream, err = h.visibleStream(v, request.Stream); err != nil {
-			return page, err
-		}
+	if request.Stream, err = h.visibleStream(v, request.Stream); err != nil {
+		return page, err
 	}
 
 	if page, err = h.Admin.Actions(ctx, request); err != nil {
@@ -149,22 +132,22 @@ func (h *handler) listActions(ctx context.Context, call *api.Call) (page jobs.Ac
 	return page, nil
 }
 
-func (h *handler) retryJobs(ctx context.Context, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
+func (h *handler) RetryJobs(ctx context.Context, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
 	request.IsVisible = h.viewerOf(ctx).sees
 	return h.Admin.RetryJobs(ctx, request)
 }
 
-func (h *handler) dropJobs(ctx context.Context, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
+func (h *handler) DropJobs(ctx context.Context, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
 	request.IsVisible = h.viewerOf(ctx).sees
 	return h.Admin.DropJobs(ctx, request)
 }
 
-func (h *handler) planRedo(ctx context.Context, request jobs.RedoSelection) (jobs.RedoPlan, error) {
+func (h *handler) PlanRedo(ctx context.Context, request jobs.RedoSelection) (jobs.RedoPlan, error) {
 	request.IsVisible = h.viewerOf(ctx).sees
 	return h.Admin.PlanRedo(ctx, request)
 }
 
-func (h *handler) redo(ctx context.Context, request jobs.RedoRequest) (jobs.ChangeResult, error) {
+func (h *handler) Redo(ctx context.Context, request jobs.RedoRequest) (jobs.ChangeResult, error) {
 	request.IsVisible = h.viewerOf(ctx).sees
 	return h.Admin.Redo(ctx, request)
 }

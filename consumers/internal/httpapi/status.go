@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-func (h *handler) status(ctx context.Context, _ *api.Call) (*operator.PipelineStatus, error) {
+func (h *handler) Status(ctx context.Context) (*operator.PipelineStatus, error) {
 	status, err := h.Monitor.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -69,12 +69,12 @@ func hideReasons(reasons ...*string) {
 // visibleAggregates reports, for each aggregate type or boundary in the status, whether the caller may see its
 // individual streams.
 func (h *handler) visibleAggregates(caller principal.Principal, status *operator.PipelineStatus) map[string]bool {
-	mayForAllStreams := func(action string) bool { return h.access.Scope(caller, action).IsAll() }
+	mayForAllStreams := func(action string) bool { return h.guard.Scope(caller, action).IsAll() }
 
 	// The status can include aggregate types that this API does not serve. Their streams are visible to callers who
 	// may repair the pipeline.
 	visible := map[string]bool{}
-	mayRepair := mayForAllStreams(permissionRepair)
+	mayRepair := mayForAllStreams(operatorapi.Repair)
 	for _, flow := range status.Aggregates {
 		visible[flow.Aggregate] = mayRepair
 	}
@@ -91,11 +91,11 @@ func (h *handler) visibleAggregates(caller principal.Principal, status *operator
 
 	// For the types that this API serves, the caller needs the permission for the history. The types of a boundary
 	// share one entry (typ.Log), so the caller needs that permission for each of them.
-	for _, typ := range h.Aggregates {
+	for _, typ := range h.aggregates {
 		visible[typ.Log()] = true
 	}
 
-	for _, typ := range h.Aggregates {
+	for _, typ := range h.aggregates {
 		maySeeAllTenants := !typ.Tenanted || caller.MayChooseTenant() // only services may choose any tenant
 		visible[typ.Log()] = visible[typ.Log()] && mayForAllStreams(typ.Plural+".history") && maySeeAllTenants
 	}

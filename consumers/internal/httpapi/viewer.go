@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -31,14 +32,14 @@ func (h *handler) viewerOf(ctx context.Context) viewer {
 	caller := principal.FromContext(ctx)
 	v := viewer{caller: caller, tenant: principal.Tenant(ctx), types: map[string]bool{}}
 	v.seesAllStreams = v.tenant == ""
-	for _, typ := range h.Aggregates {
+	for _, typ := range h.aggregates {
 		// The jobs of shared streams can concern any tenant, so a tenant's users do not see them.
 		isInReach := caller.MayChooseTenant() || typ.Tenanted == (caller.Tenant != "")
-		v.types[typ.Name] = isInReach && h.access.Scope(caller, typ.Plural+".history").IsAll()
+		v.types[typ.Name] = isInReach && h.guard.Scope(caller, typ.Plural+".history").IsAll()
 		v.seesAllStreams = v.seesAllStreams && v.types[typ.Name]
 	}
 
-	v.seesForeign = v.seesAllStreams && h.access.Scope(caller, permissionRepair).IsAll()
+	v.seesForeign = v.seesAllStreams && h.guard.Scope(caller, operatorapi.Repair).IsAll()
 	return v
 }
 

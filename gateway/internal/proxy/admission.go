@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // admission limits the number of requests to a backend that are in progress. Each request holds one slot.
@@ -102,12 +102,12 @@ func (s *slot) release() {
 	delete(s.owner.taken, s)
 }
 
-// acquireSlot takes a slot at a backend for the request. The error is a *problem for the client.
+// acquireSlot takes a slot at a backend for the request. The error is a *api.Problem for the client.
 func (g *Gateway) acquireSlot(call *call, b *backend) (*slot, error) {
 	requestSlot := &slot{mutating: !isSafeMethod(call.r.Method), cancel: call.cancel}
 	if !g.cfg.Unguarded {
 		requestSlot.caller = call.callerKey()
-		requestSlot.network = httpserver.Network(call.source)
+		requestSlot.network = api.Network(call.source)
 	}
 
 	limit := b.inFlight
@@ -120,7 +120,7 @@ func (g *Gateway) acquireSlot(call *call, b *backend) (*slot, error) {
 		return nil, rateLimited().With("Retry-After", "1").Because(err)
 	}
 	if err != nil {
-		return nil, httpserver.Unavailable("Too many requests are in progress; nothing was changed.").Because(err)
+		return nil, api.Unavailable("Too many requests are in progress; nothing was changed.").Because(err)
 	}
 
 	return requestSlot, nil
@@ -143,4 +143,4 @@ func (c *call) callerKey() string {
 }
 
 // addressKey identifies the client's network.
-func (c *call) addressKey() string { return "address " + httpserver.Network(c.source).String() }
+func (c *call) addressKey() string { return "address " + api.Network(c.source).String() }

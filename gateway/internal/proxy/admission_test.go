@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -125,7 +125,7 @@ func newCrowd(t *testing.T) (*fixture, <-chan struct{}) {
 	entered := make(chan struct{})
 	return newFixture(t, func(c *proxy.Config) {
 		c.Authenticator = people
-		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
+		c.Proxies = api.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 		c.Backends = []proxy.Backend{
 			{Name: "api", MaxInFlight: crowd, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("X-Test") == "hang" {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // bufferedBodySize is the number of bytes of a body that are read before the request is forwarded. A slow client
@@ -27,7 +27,7 @@ type body struct {
 	buffered []byte
 	// complete is set when the whole body has arrived. failed holds the problem if reading the body has failed.
 	complete atomic.Bool
-	failed   atomic.Pointer[problem]
+	failed   atomic.Pointer[api.Problem]
 	// reading is set while the gateway waits for the client. expired is set when the request's context has ended.
 	// clientTooSlow is set if the gateway was waiting for the client at that moment.
 	reading, expired, clientTooSlow atomic.Bool
@@ -61,20 +61,20 @@ func (b *body) interruptWhenDone(ctx context.Context, conn http.ResponseWriter) 
 }
 
 // bodyProblem converts an error from reading a request's body into the problem for the client.
-func bodyProblem(err error) *problem {
+func bodyProblem(err error) *api.Problem {
 	var large *http.MaxBytesError
 	var timeout interface{ Timeout() bool }
-	var rejection *problem
+	var rejection *api.Problem
 	switch {
 	case errors.As(err, &rejection):
 		return rejection
 	case errors.As(err, &large):
-		return tooLarge(large.Limit).Because(err)
+		return api.TooLarge(large.Limit).Because(err)
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return tooSlow().Because(err)
 	}
 
-	return httpserver.Malformed("The body could not be read completely.").Because(err)
+	return api.NewProblem(api.CodeMalformed, "The body could not be read completely.").Because(err)
 }
 
 // takeBody limits the size of a request's body, and buffers its beginning, which is usually the whole body. It changes
@@ -86,7 +86,7 @@ func takeBody(w http.ResponseWriter, r *http.Request, maxSize int64, count func(
 	}
 
 	if r.ContentLength > maxSize {
-		return tooLarge(maxSize)
+		return api.TooLarge(maxSize)
 	}
 
 	source := http.MaxBytesReader(w, r.Body, maxSize)
@@ -124,7 +124,7 @@ func takeBody(w http.ResponseWriter, r *http.Request, maxSize int64, count func(
 }
 
 // clientFault returns a problem if the client caused the failure: its body was too large, broken or too slow.
-func (c *call) clientFault(err error) *problem {
+func (c *call) clientFault(err error) *api.Problem {
 	b, ok := c.r.Body.(*body)
 	if !ok {
 		return nil

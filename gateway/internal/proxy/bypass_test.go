@@ -170,10 +170,10 @@ func TestPartWithoutARouteIsRefused(t *testing.T) {
 
 func TestOnlyPartsOfCustomRoutesNeedAConfiguredBackend(t *testing.T) {
 	custom := parse(t, `routes: [{get: /all, parts: [{name: me, get: /v1/principal}]}]`)
-	_, err := proxy.New(proxy.Config{Table: custom.Over(proxy.Defaults()), Unguarded: true})
+	_, err := proxy.New(proxy.Config{Table: custom.Over(builtIn(t)), Unguarded: true})
 	assert.ErrorContains(t, err, "matches no GET route with a configured backend")
 
-	builtin := proxy.Defaults().WithComposites(compose.Route{Path: "/all", Parts: custom.Routes[0].Parts})
+	builtin := proxy.Defaults(allEndpoints(t), []compose.Route{{Path: "/v1/all", Parts: custom.Routes[0].Parts}}, 0)
 	_, err = proxy.New(proxy.Config{Table: builtin, Unguarded: true})
 	assert.NoError(t, err)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // A composite route requests its parts in parallel, and a part can use the result of another part. A failed part fails
@@ -168,7 +168,7 @@ func TestTheCallerGetsTheMessageOfAFailedPart(t *testing.T) {
 		}
 		got := withComposite(t, backend, compose.Part{Name: "voucher", Get: "/voucher"}).send("GET", "/all", "")
 
-		var problem httpserver.Problem
+		var problem api.Problem
 		require.NoError(t, json.Unmarshal(got.body, &problem))
 		assert.Equal(t, http.StatusUnprocessableEntity, got.status, body)
 		assert.Equal(t, want, problem.Detail, body)

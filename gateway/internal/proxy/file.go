@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	_ "embed"
 	"errors"
 	"fmt"
 	"maps"
@@ -20,8 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/compose"
-	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 )
 
 // Table is the content of a routes file.
@@ -30,113 +27,6 @@ type Table struct {
 	Routes   []Route
 	// WithoutBuiltin leaves out the built-in routes.
 	WithoutBuiltin bool
-}
-
-// defaults is the YAML text of the core's routes.
-//
-//go:embed defaults/routes.yaml
-var defaults []byte
-
-// Defaults returns the built-in routes: the core's routes, followed by the routes of features, which are given as YAML.
-// New leaves out built-in routes whose backends are not configured.
-func Defaults(features ...string) Table {
-	t, err := ParseTable("the built-in routes", append(slices.Clip(defaults), strings.Join(features, "\n")...))
-	if err != nil {
-		panic(fmt.Sprintf("gateway: %v", err)) // cannot happen, because the routes are embedded
-	}
-
-	for i := range t.Routes {
-		t.Routes[i].builtin = true
-	}
-
-	return t
-}
-
-// WithQueries returns the table with a route for each of the paths. The routes copy their backend and limits from
-// GET /v1/events. If the table lacks that route, WithQueries adds nothing.
-func (t Table) WithQueries(paths ...string) Table {
-	i := slices.IndexFunc(t.Routes, func(rt Route) bool { return rt.Path == "/v1/events" })
-	if i < 0 {
-		return t
-	}
-
-	queryRoute := t.Routes[i]
-	t.Routes = slices.Clone(t.Routes)
-	for _, path := range paths {
-		queryRoute.Path = path
-		t.Routes = append(t.Routes, queryRoute)
-	}
-
-	return t
-}
-
-// WithOptionalLogin returns the table in which the GET routes with these paths admit requests without credentials.
-func (t Table) WithOptionalLogin(paths ...string) Table {
-	t.Routes = slices.Clone(t.Routes)
-	for i, rt := range t.Routes {
-		if slices.Contains(paths, rt.Path) && slices.Equal(rt.Methods, []string{http.MethodGet}) {
-			t.Routes[i].OptionalLogin = true
-		}
-	}
-
-	return t
-}
-
-// WithComposites returns the table with the given composite routes, which have the limits of queries.
-func (t Table) WithComposites(composites ...compose.Route) Table {
-	for _, c := range composites {
-		before := len(t.Routes)
-		t = t.WithQueries(c.Path)
-		// If WithQueries has added a route, turn that route into the composite route.
-		if len(t.Routes) > before {
-			rt := &t.Routes[before]
-			rt.Backend = ""
-			rt.Parts = c.Parts
-			rt.Timeout = c.Timeout
-		}
-	}
-
-	return t
-}
-
-// handlerGracePeriod is added to the timeout of a custom route, so that the backend's own response to a timeout
-// arrives. It also covers the time in which the backend reads the body.
-const handlerGracePeriod = 10 * time.Second
-
-// WithCustomRoutes returns the table with the application's routes, which have the backend and the limits of queries.
-func (t Table) WithCustomRoutes(routes ...routeapi.Route) Table {
-	for _, custom := range routes {
-		before := len(t.Routes)
-		t = t.WithQueries(custom.Path)
-		// If WithQueries has added a route, turn that route into the custom route.
-		if len(t.Routes) > before {
-			rt := &t.Routes[before]
-			rt.Methods = []string{custom.Method}
-			rt.Open = custom.Public
-			rt.Public = custom.Public
-			rt.Waits = false
-			rt.Timeout = custom.Timeout + handlerGracePeriod
-			rt.MaxBody = custom.MaxBody
-		}
-	}
-
-	return t
-}
-
-// WithBodies returns the table with another size limit for the bodies of commands, in bytes. If the limit for batches
-// is lower, it is raised to the same size.
-func (t Table) WithBodies(maxSize int64) Table {
-	t.Routes = slices.Clone(t.Routes)
-	for i := range t.Routes {
-		switch rt := &t.Routes[i]; {
-		case rt.Command:
-			rt.MaxBody = maxSize
-		case rt.Path == "/v1/commands":
-			rt.MaxBody = max(rt.MaxBody, maxSize)
-		}
-	}
-
-	return t
 }
 
 // ReadTable reads a routes file. Its error wraps event.ErrConfig, and lists all mistakes by file and line.

@@ -173,7 +173,7 @@ func (rt *route) filterResponse(resp *http.Response) error {
 }
 
 // upstreamProblem returns the problem for the client if a backend did not respond.
-func (c *call) upstreamProblem(err error) *problem {
+func (c *call) upstreamProblem(err error) *api.Problem {
 	var netErr net.Error
 	timedOut := errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &netErr) && netErr.Timeout())
 	switch clientProblem := c.clientFault(err); {
@@ -183,7 +183,7 @@ func (c *call) upstreamProblem(err error) *problem {
 		return unavailable().Because(err)
 	case !isSafeMethod(c.r.Method) && (c.commandID != "" || errors.Is(err, context.Canceled)):
 		// The request may have reached the backend and changed something.
-		return outcomeUnknown(c.commandID).Because(err)
+		return outcomeUnknown(c.r, c.commandID).Because(err)
 	case timedOut:
 		return gatewayTimeout().Because(err)
 	// The request changed nothing. The client may have disconnected, or the gateway may be stopping.

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
@@ -163,7 +164,7 @@ func TestTrustedProxies(t *testing.T) {
 	} {
 		f := newFixture(t, func(g *proxy.Config) {
 			g.Table = tableTo(url)
-			g.Proxies = httpserver.Proxies{netip.MustParsePrefix(c.trusted)}
+			g.Proxies = api.Proxies{netip.MustParsePrefix(c.trusted)}
 		})
 		if e := f.send("GET", "/", "", c.sent, c.value).echo(t); e.Header.Get("X-Forwarded-For") != c.want {
 			t.Errorf("%+v: it comes from %s", c, e.Header.Get("X-Forwarded-For"))
@@ -353,7 +354,7 @@ func TestTrustedSource(t *testing.T) {
 	behind := startBackend(t, httpserver.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Table = signedTableTo(behind, keys)
-		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
+		c.Proxies = api.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 	})
 	for _, from := range []string{"192.0.2.7", "2001:db8::7"} {
 		if e := f.send("POST", "/v1/auth/login?x", "", "X-Forwarded-For", from, "Cqrs-Source", "mine").

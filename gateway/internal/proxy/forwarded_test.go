@@ -11,15 +11,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // behindProxy starts a gateway that trusts the proxies in a network. /remote and /local echo the request, and
 // /composite has both as parts.
 func behindProxy(t *testing.T, network string) *fixture {
 	return newFixture(t, func(c *proxy.Config) {
-		c.Proxies = httpserver.Proxies{netip.MustParsePrefix(network)}
+		c.Proxies = api.Proxies{netip.MustParsePrefix(network)}
 		c.Backends = []proxy.Backend{
 			{Name: "remote", URL: startBackend(t, echo)},
 			{Name: "local", Handler: http.HandlerFunc(echo)},

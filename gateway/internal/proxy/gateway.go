@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
@@ -37,7 +38,7 @@ type Config struct {
 	// Streams limits and checks server-sent events and WebSockets. If it is nil, the defaults of package sse apply.
 	Streams *sse.Streams
 	// Proxies are the trusted proxies in front of the gateway.
-	Proxies httpserver.Proxies
+	Proxies api.Proxies
 	// Origins are the sites whose pages may read responses and send requests that change data, such as
 	// https://shop.example.
 	Origins []string

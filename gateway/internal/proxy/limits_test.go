@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 )
 
@@ -20,7 +20,7 @@ import (
 func TestLimitsByNetwork(t *testing.T) {
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
-		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
+		c.Proxies = api.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 		c.Table = tableTo(startBackend(t, echo))
 		c.Table.Routes[0].Limits = []proxy.RouteLimit{
 			{Limit: limit.Limit{Name: "one", Requests: 1, Window: time.Hour}, By: proxy.ByAddress},

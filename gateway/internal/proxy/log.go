@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // logRequest logs a request and reports it to the metrics. It never logs queries, bodies, or headers other than
@@ -26,7 +26,7 @@ func (g *Gateway) logRequest(call *call) {
 		method = "other" // otherwise clients could create any number of metric labels
 	}
 
-	httpserver.EndSpan(call.span, method, pattern, call.w.Status)
+	api.EndSpan(call.span, method, pattern, call.w.Status)
 	if g.cfg.OnResponse != nil {
 		response := Response{Route: pattern, Method: method, Status: call.w.Status, Took: took}
 		if !call.streamBegan.IsZero() {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // checkLookalikes rejects a path that the backend could take for the path of a stricter route.
@@ -34,9 +34,10 @@ func (rt *route) checkLookalikes(method string, segments []string) error {
 		for _, reading := range rt.lenientReadings(segments) {
 			if other.matches(reading, strings.EqualFold) {
 				cause := fmt.Errorf("the backend could take the path for %s of %s", other.Path, other.source)
-				return httpserver.Malformed("The path is another spelling of a route's path. Check its case, " +
-					"its trailing slash, and its special characters. If the path is correct, the gateway needs a " +
-					"route for exactly this path, with the same checks as that route.").Because(cause)
+				return api.NewProblem(api.CodeMalformed,
+					"The path is another spelling of a route's path. Check its case, "+
+						"its trailing slash, and its special characters. If the path is correct, the gateway needs a "+
+						"route for exactly this path, with the same checks as that route.").Because(cause)
 			}
 		}
 	}

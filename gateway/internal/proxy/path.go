@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // segmentsOf splits the path of a request as it was sent, and decodes the segments. A server that decodes the path
@@ -14,14 +14,14 @@ import (
 func segmentsOf(u *url.URL) (segments []string, hasSlash bool, err error) {
 	escaped := u.EscapedPath()
 	if escaped == "" || escaped[0] != '/' {
-		return nil, false, httpserver.Malformed("The path must begin with a slash.")
+		return nil, false, api.NewProblem(api.CodeMalformed, "The path must begin with a slash.")
 	}
 
 	segments = strings.Split(escaped[1:], "/")
 	for i, segment := range segments {
 		if strings.IndexByte(segment, '%') >= 0 {
 			if segment, err = url.PathUnescape(segment); err != nil {
-				return nil, false, httpserver.Malformed("The path has a broken percent-encoding.")
+				return nil, false, api.NewProblem(api.CodeMalformed, "The path has a broken percent-encoding.")
 			}
 
 			segments[i] = segment
@@ -29,7 +29,7 @@ func segmentsOf(u *url.URL) (segments []string, hasSlash bool, err error) {
 		}
 
 		if ambiguous(segment) {
-			return nil, false, httpserver.Malformed(
+			return nil, false, api.NewProblem(api.CodeMalformed,
 				"The path must not contain dot segments, backslashes or control characters.")
 		}
 	}

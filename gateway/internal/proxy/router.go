@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // router finds routes by path and method. It replaces http.ServeMux, which responds with plain text and redirects paths
@@ -138,7 +138,7 @@ func (r *router) find(method string, segments []string) (*route, error) {
 		return rt, nil
 	}
 	if len(allowed) == 0 {
-		return nil, httpserver.NotFound("There is no such path; see /docs.")
+		return nil, api.NewProblem(api.CodeNotFound, "There is no such path; see /docs.")
 	}
 	if slices.Contains(allowed, http.MethodGet) {
 		allowed = append(allowed, http.MethodHead)
@@ -146,7 +146,7 @@ func (r *router) find(method string, segments []string) (*route, error) {
 
 	slices.Sort(allowed)
 	allow := strings.Join(slices.Compact(allowed), ", ")
-	return nil, newProblem(http.StatusMethodNotAllowed, "method_not_allowed", "Method not allowed",
+	return nil, api.NewProblem(api.CodeMethod,
 		"The path supports only "+allow+".").With("Allow", allow)
 }
 

@@ -11,9 +11,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop"
+	"github.com/cqrsflow/cqrsflow/extras/console"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/part"
+	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
 func parse(t *testing.T, text string) proxy.Table {
@@ -234,20 +244,8 @@ func TestOpenRoutesAreLimited(t *testing.T) {
 	}
 }
 
-// Custom queries are treated like the built-in queries.
-func TestWithQueries(t *testing.T) {
-	table := builtIn(t).WithQueries("/v1/orders")
-	at := func(path string) proxy.Route {
-		return table.Routes[slices.IndexFunc(table.Routes, func(rt proxy.Route) bool { return rt.Path == path })]
-	}
-	if own, theirs := at("/v1/orders"), at("/v1/events"); len(own.Limits) != len(theirs.Limits) ||
-		own.Waits != theirs.Waits || own.Open {
-		t.Errorf("got the route %+v, want the limits and waiting of /v1/events, and authentication", own)
-	}
-}
-
 // Commands may be as large as the API allows. Batches keep their own limit if it is higher.
-func TestWithBodies(t *testing.T) {
+func TestBodiesOfCommands(t *testing.T) {
 	for most, want := range map[int64]map[string]int64{
 		3 << 20: {
 			"/v1/orders/o-1/place":       3 << 20,
@@ -259,7 +257,7 @@ func TestWithBodies(t *testing.T) {
 		1 << 10:  {"/v1/orders/o-1/place": 1 << 10},
 	} {
 		f := newFixture(t, func(c *proxy.Config) {
-			c.Table = builtIn(t).WithBodies(most)
+			c.Table = proxy.Defaults(allEndpoints(t), nil, most)
 			for _, name := range []string{"api", "identity"} {
 				c.Backends = append(c.Backends, proxy.Backend{
 					Name:    name,
@@ -287,7 +285,7 @@ func TestDefaults(t *testing.T) {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Via-Backend", name) })
 	}
 	f := newFixture(t, func(c *proxy.Config) {
-		c.Table = builtIn(t).WithQueries("/v1/orders", "/v1/orders/{id}", "/v1/customers", "/v1/customers/{id}")
+		c.Table = builtIn(t)
 		for _, name := range []string{"api", "identity"} {
 			c.Backends = append(c.Backends, proxy.Backend{Name: name, Handler: responses(name)})
 		}
@@ -353,28 +351,16 @@ func TestOver(t *testing.T) {
 	}
 }
 
-// builtIn returns the routes of a program with all features.
+// allEndpoints returns the endpoints of the shop with all features.
+func allEndpoints(t *testing.T) []api.Endpoint {
+	t.Helper()
+	features := []part.Part{accounts.Part(), console.Part(), personaldata.Part(), experiments.Part()}
+	prog, err := program.New(append(shop.Parts(), features...)...)
+	require.NoError(t, err)
+	return prog.Endpoints()
+}
+
 func builtIn(t *testing.T) proxy.Table {
 	t.Helper()
-	var files []string
-	for _, folder := range []string{"auth/*", "extras/*", "variants/*"} {
-		found, err := filepath.Glob("../../../" + folder + "/routes.yaml")
-		if err != nil || len(found) == 0 {
-			t.Fatalf("no feature in %s has routes: %v", folder, err)
-		}
-
-		files = append(files, found...)
-	}
-
-	var features []string
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		features = append(features, string(text))
-	}
-
-	return proxy.Defaults(features...)
+	return proxy.Defaults(allEndpoints(t), nil, proxy.DefaultMaxBody)
 }

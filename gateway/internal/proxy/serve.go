@@ -16,25 +16,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
 // call is a request on its way through the gateway.
 type call struct {
-	w *httpserver.ResponseRecorder
+	w *api.ResponseRecorder
 	// conn is the server's own ResponseWriter. http.MaxBytesReader needs it to close the connection if a body is too
 	// large.
 	conn  http.ResponseWriter
 	r     *http.Request
-	trace httpserver.Trace
+	trace api.Trace
 	span  tracing.Span
 	// source is the client's address. It is the zero Addr if the address is unknown.
 	source netip.Addr
 	// forwarded is the URL that the client has requested.
-	forwarded httpserver.Forwarded
+	forwarded api.Forwarded
 	// cors holds the CORS headers until the response is sent, so that no backend can change them.
-	cors  httpserver.ResponseBuffer
+	cors  api.ResponseBuffer
 	began time.Time
 	// route is nil until the router has found it. caller is anonymous until the request has been authenticated.
 	route  *route
@@ -64,10 +64,10 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	call := &call{
-		w:         &httpserver.ResponseRecorder{ResponseWriter: w},
+		w:         &api.ResponseRecorder{ResponseWriter: w},
 		conn:      w,
 		r:         r,
-		trace:     httpserver.TraceOf(r.Header),
+		trace:     api.TraceOf(r.Header),
 		source:    g.cfg.Proxies.SourceOf(r),
 		forwarded: g.forwardedOf(r),
 		began:     time.Now(),
@@ -75,7 +75,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	call.w.Filter = call.finishResponseHeader
 	r.Host = call.forwarded.Host // for the origin check, and for backends in this process
-	call.wantsStream = call.handshake != nil || sse.Requested(r)
+	call.wantsStream = call.handshake != nil || api.AcceptsEvents(r)
 	call.span = call.trace.Begin(g.cfg.Tracer, r, "gateway")
 	header := call.w.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -116,7 +116,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // forwardedOf returns the URL that the client has requested. The request for a part of a composite route does not come
 // from a proxy, so it inherits the URL from the call of that route.
-func (g *Gateway) forwardedOf(r *http.Request) httpserver.Forwarded {
+func (g *Gateway) forwardedOf(r *http.Request) api.Forwarded {
 	if parent, ok := r.Context().Value(callKey{}).(*call); ok {
 		return parent.forwarded
 	}
@@ -178,7 +178,7 @@ func (g *Gateway) admit(call *call, w http.ResponseWriter) error {
 		return err
 	}
 	if hasEncodedSlash && !call.route.EncodedSlash {
-		return httpserver.Malformed("The path must not contain an encoded slash.")
+		return api.NewProblem(api.CodeMalformed, "The path must not contain an encoded slash.")
 	}
 
 	if err := call.route.checkLookalikes(call.r.Method, segments); err != nil {
@@ -190,7 +190,7 @@ func (g *Gateway) admit(call *call, w http.ResponseWriter) error {
 	}
 
 	if err := g.checkOrigin(call); err != nil {
-		return httpserver.CrossOrigin().Because(err)
+		return api.CrossOrigin().Because(err)
 	}
 
 	if err := g.checkLimits(call, w, false /* byPrincipal */); err != nil {
@@ -255,9 +255,9 @@ func (g *Gateway) authenticate(call *call) error {
 	case errors.Is(err, authn.ErrUnauthenticated) && token != "":
 		return tokenRejected(err)
 	case errors.Is(err, authn.ErrUnauthenticated), isVisitor && !call.route.Open:
-		return httpserver.Unauthenticated(err)
+		return api.Unauthenticated(err)
 	case err != nil: // callers that cannot be identified are rejected
-		return httpserver.Unavailable("The caller cannot be authenticated at present; nothing was done.").Because(err)
+		return api.Unavailable("The caller cannot be authenticated at present; nothing was done.").Because(err)
 	}
 
 	call.caller = caller
@@ -294,7 +294,7 @@ func (g *Gateway) prepare(call *call) {
 	if call.route.Command && len(header.Values("Idempotency-Key")) == 0 {
 		call.commandID = uuid.Must(uuid.NewV7()).String()
 		header.Set("Idempotency-Key", call.commandID)
-		header.Set(httpserver.GeneratedKeyHeader, "true")
+		header.Set(api.GeneratedKeyHeader, "true")
 	}
 
 	if !call.route.Public {
@@ -307,9 +307,9 @@ func (c *call) requestID() string { return cmp.Or(c.trace.RequestID, c.trace.Tra
 
 // fail responds with the problem in err.
 func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
-	var p *problem
+	var p *api.Problem
 	if !errors.As(err, &p) {
-		p = httpserver.InternalError().Because(err)
+		p = api.InternalError().Because(err)
 	}
 
 	call.code, call.err = p.Code, err
@@ -317,7 +317,7 @@ func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
 		panic(http.ErrAbortHandler) // the response has begun, and only a broken connection shows that it is incomplete
 	}
 
-	if (call.route == nil || call.route.Pages) && httpserver.AcceptsHTML(call.r) {
+	if (call.route == nil || call.route.Pages) && api.AcceptsHTML(call.r) {
 		p.WritePage(w, call.r, call.trace.TraceID)
 		return
 	}
@@ -329,5 +329,5 @@ func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
 func (g *Gateway) handlePanic(c *call, recovered any) {
 	g.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID,
 		"panic", recovered, "stack", string(debug.Stack()))
-	g.fail(c, c.w, httpserver.InternalError())
+	g.fail(c, c.w, api.InternalError())
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // serviceTable returns a table that routes all paths below the prefix to a custom backend.
@@ -143,7 +143,7 @@ func TestPrefixOfAProxyComesFirst(t *testing.T) {
 		echo(w, r)
 	})
 	f := newFixture(t, func(c *proxy.Config) {
-		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
+		c.Proxies = api.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 		c.Table = serviceTable(address, "/billing")
 	})
 	got := f.send("POST", "/billing/invoices/", "", "X-Forwarded-Prefix", "/shop/")

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
@@ -15,7 +15,7 @@ import (
 // request is a copy from before the gateway changed its header.
 func (g *Gateway) serveStream(call *call, w http.ResponseWriter, original *http.Request) {
 	if call.route.Parts != nil {
-		g.fail(call, w, httpserver.NewProblem(http.StatusNotAcceptable, "not_acceptable", "Not acceptable",
+		g.fail(call, w, api.CustomProblem(http.StatusNotAcceptable, "not_acceptable", "Not acceptable",
 			"A composite route cannot be a live query; its parts can."))
 		return
 	}

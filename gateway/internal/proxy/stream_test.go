@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
@@ -64,7 +65,7 @@ func TestStreams(t *testing.T) {
 		ada := livetest.Open(t, 200, f.url+"/live", "X-Auth-User: ada", "Accept-Encoding: gzip")
 		livetest.Open(t, 429, f.url+"/live", "X-Auth-User: ada")
 		if got := f.send("GET", "/hangs", "", "X-Auth-User", "bea", "Accept",
-			sse.ContentType); got.status != map[string]int{"here": 503, "elsewhere": 504}[place] {
+			api.EventsContentType); got.status != map[string]int{"here": 503, "elsewhere": 504}[place] {
 			t.Fatalf("%s, a request that is no stream: %s", place, got)
 		}
 

@@ -12,7 +12,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // upstream sends the requests of a route to its backend.
@@ -69,7 +69,7 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 
 		r = call.cloneForRetry(r)
 		if maybeAccepted { // the key is no longer unused
-			r.Header.Del(httpserver.GeneratedKeyHeader)
+			r.Header.Del(api.GeneratedKeyHeader)
 		}
 
 		u.gateway.signRequest(call, r) // the signature of the last attempt may have expired
@@ -142,7 +142,7 @@ func lacksOutcome(resp *http.Response) bool {
 // isProblem reports whether the header belongs to a problem document (RFC 9457).
 func isProblem(h http.Header) bool {
 	t, _, err := mime.ParseMediaType(h.Get("Content-Type"))
-	return err == nil && t == httpserver.ProblemContentType
+	return err == nil && t == api.ProblemContentType
 }
 
 // notSent reports whether an attempt has certainly not been accepted, because it did not reach a backend, or because

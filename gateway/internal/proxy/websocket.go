@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // bearerProtocol is the subprotocol after which a client lists its access token, as in
@@ -73,9 +73,10 @@ func (c *call) checkHandshake() error {
 	case c.handshake == nil:
 		return nil
 	case !c.route.WebSocket:
-		return httpserver.Malformed("This route does not allow WebSockets.")
+		return api.NewProblem(api.CodeMalformed, "This route does not allow WebSockets.")
 	case c.handshake.key == "" || c.r.ContentLength != 0 || !c.r.ProtoAtLeast(1, 1):
-		return httpserver.Malformed("A WebSocket handshake needs HTTP/1.1 and Sec-WebSocket-Key, and has no body.")
+		return api.NewProblem(api.CodeMalformed,
+			"A WebSocket handshake needs HTTP/1.1 and Sec-WebSocket-Key, and has no body.")
 	}
 
 	return nil

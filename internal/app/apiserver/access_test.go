@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -79,12 +80,11 @@ func (f *fixture) as(who, method, path, body string) reply {
 
 func TestEveryOperationNeedsAToken(t *testing.T) {
 	f := guarded(t)
-	for i := range f.api.operations {
-		rt := &f.api.operations[i].Route
+	for _, rt := range f.api.endpoints {
 		path := strings.NewReplacer("{aggregates}", "orders", "{id}", "o1", "{command}", "pay", "{commandId}", "c-1").
 			Replace(rt.Path)
 		r := f.do(rt.Method, path, "")
-		if rt.Open {
+		if rt.Permission == api.Public {
 			if r.status == 401 {
 				t.Errorf("%s requires a token", path)
 			}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
 // rejectAll is an Authenticate that knows no valid token.
@@ -41,8 +41,8 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 		{http.MethodGet, "/v1/principal", "a login", 0},
 	}
 
-	for name, access := range map[string]struct {
-		reads.Access
+	for name, tc := range map[string]struct {
+		Access access.Policies
 		policy string
 	}{
 		"policies are off": {},
@@ -55,11 +55,11 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, func(c *setup) {
 				c.Authenticate = rejectAll
-				c.Access = access.Access
+				c.Access = tc.Access
 			})
 			for _, request := range requests {
 				want := http.StatusUnauthorized
-				if request.needs == access.policy {
+				if request.needs == tc.policy {
 					want = request.status
 				}
 

@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
@@ -11,9 +12,9 @@ import (
 type API struct {
 	cfg    Config
 	server *api.Server
-	// operations are the routes with their descriptions. The documents are built from them.
-	operations []documents.Operation
-	documents  documents.Documents
+	// endpoints are those of the core and of the application.
+	endpoints []api.Endpoint
+	documents documents.Documents
 }
 
 // New returns an API. Its errors wrap event.ErrConfig.
@@ -35,12 +36,12 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.server.Serve
 
 // IsPublicRoute reports whether ServeHTTP would pass a request to a public custom route.
 func (a *API) IsPublicRoute(r *http.Request) bool {
-	if len(a.cfg.Routes.Routes) == 0 {
+	if len(a.cfg.CustomRoutes.Routes) == 0 {
 		return false
 	}
 
-	route := a.server.RouteOf(r)
-	return route != nil && route.Custom && route.Open
+	endpoint := a.server.EndpointOf(r)
+	return endpoint.Kind == api.Custom && endpoint.Permission == api.Public
 }
 
 // newWithoutDocuments returns an API whose documents are still empty.
@@ -57,22 +58,20 @@ func newWithoutDocuments(cfg Config) (*API, error) {
 		Proxies:      cfg.Proxies,
 		Tracer:       cfg.Tracer,
 		Logger:       cfg.Logger,
-	}, cfg.Reads)
-	result.addRoutes()
-	return result, nil
+	}, cfg.Guard)
+	return result, result.addRoutes()
 }
 
-// buildDocuments builds the documents from the routes.
+// buildDocuments builds the documents from the endpoints.
 func (a *API) buildDocuments() error {
 	built, err := documents.Build(documents.Config{
-		Operations:   a.operations,
-		HasTenants:   a.cfg.Reads.HasTenants(),
+		Endpoints:    slices.Concat(a.endpoints, a.cfg.FeatureEndpoints),
+		HasTenants:   a.cfg.Guard.HasTenants(),
 		Aggregates:   a.cfg.Aggregates,
 		Topics:       a.cfg.Topics,
 		Outbound:     a.cfg.Outbound,
 		Comments:     a.cfg.Comments,
 		ForeignLogin: a.cfg.ForeignLogin,
-		Described:    a.cfg.Described,
 		Problems:     a.cfg.Problems,
 	})
 	if err != nil {

@@ -38,7 +38,7 @@ func Described(prefix string) (out []documents.Topics) {
 // TestAsyncAPI checks what readers of the document rely on: it has every topic with every message, and its references
 // resolve.
 func TestAsyncAPI(t *testing.T) {
-	data, err := documents.AsyncAPI(Described("mine"), nil, shopComments())
+	data, err := documents.AsyncAPI(Described("mine"), nil, ShopComments())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestAsyncAPI(t *testing.T) {
 // TestAsyncAPIProtoFilesCompile reads an event with nothing but the document: it compiles the .proto files in it, and
 // decodes an event that this program encoded.
 func TestAsyncAPIProtoFilesCompile(t *testing.T) {
-	data, err := documents.AsyncAPI(Described(""), nil, shopComments())
+	data, err := documents.AsyncAPI(Described(""), nil, ShopComments())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,12 +9,12 @@ import (
 	oteltrace "go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
@@ -23,20 +23,19 @@ import (
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
-// The defaults of Config.MaxBody and Config.MaxBatchBody.
-const (
-	defaultMaxBody      = 1 << 20
-	defaultMaxBatchBody = 16 << 20
-)
+// defaultMaxBody is the default of Config.MaxBody.
+const defaultMaxBody = 1 << 20
 
 // Config configures an API. The endpoints of a field that is nil, such as Commands or Pipeline, are not served.
 // There must be commands or queries to serve.
 type Config struct {
 	// Aggregates are the registered aggregate types. Required.
 	Aggregates []*aggregates.Type
-	// Topics are described by the AsyncAPI document. If Topics is empty, that document is not served.
+	// Topics are described by the AsyncAPI document.
 	Topics []documents.Topics
-	// Reads checks all permissions, and runs the queries. Required.
+	// Guard checks the permissions of callers. Required.
+	Guard *access.Guard
+	// Reads runs the queries. Required.
 	Reads *queryserver.Service
 	// Commands publishes commands.
 	Commands producerserver.HTTPCommands
@@ -49,17 +48,19 @@ type Config struct {
 	// access token.
 	ForeignLogin bool
 	// Proxies are the trusted proxies in front of this process. Shared limits count anonymous callers by address.
-	Proxies httpserver.Proxies
+	Proxies api.Proxies
 	// Composites are the application's routes that combine the responses of other routes.
 	Composites []compose.Route
-	// Routes are the application's custom routes.
-	Routes routeapi.Config
+	// CustomRoutes are the application's routes.
+	CustomRoutes routeapi.Config
 	// Admin and Monitor serve the API for operators. Set both or neither.
 	Admin   operator.Admin
 	Monitor operator.Monitor
 	// Streams limits and checks the connections of live queries. A gateway in the same process shares it. If it is nil,
 	// the default limits of package sse apply.
 	Streams *sse.Streams
+	// FeatureEndpoints are the endpoints that the features declare, including those of other backends.
+	FeatureEndpoints []api.Endpoint
 	api.Extensions
 	// Reactions returns the IDs of the commands that reactors may have sent for an event. It is nil if there are no
 	// reactors.
@@ -88,7 +89,7 @@ type Config struct {
 
 func (c *Config) setDefaults() {
 	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
-	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, defaultMaxBatchBody)
+	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, api.DefaultMaxBatchBody)
 	c.MaxCommand = cmp.Or(c.MaxCommand, maxsize.Command(0))
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Streams == nil {
@@ -103,8 +104,8 @@ func (c *Config) validate() error {
 	switch {
 	case len(c.Aggregates) == 0:
 		return configErrorf("Aggregates is empty")
-	case c.Reads == nil:
-		return configErrorf("Reads is missing")
+	case c.Reads == nil || c.Guard == nil:
+		return configErrorf("Reads or Guard is missing")
 	case c.MaxBody < 1:
 		return configErrorf("MaxBody is %d; it must be at least 1", c.MaxBody)
 	case c.MaxBatchBody < c.MaxBody:

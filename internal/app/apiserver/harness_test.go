@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,8 +23,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/transport"
@@ -301,8 +302,6 @@ func (r *rows) SearchModel() readstore.Model {
 
 func (*rows) SearchProgress(*readstore.Waiter) readstore.Progress { return nil }
 
-func (*rows) Sorts() []string { return []string{"createdAt", "id", "total"} }
-
 func (r *rows) Get(_ context.Context, id event.StreamID, scope policy.Scope) (readstore.State, error) {
 	r.requested = scope.User
 	if s, ok := r.one[id]; ok && scope.Contains(aggregates.Members{"owner": {r.owner}}) || r.err != nil {
@@ -462,6 +461,8 @@ type setup struct {
 	// Aggregates and Logger are for both.
 	Aggregates []*aggregates.Type
 	Logger     *slog.Logger
+	// Access is nil if policies are off.
+	Access access.Policies
 	// Models are the read models of Cqrs-Wait-For: sql, unless WaitFor is set.
 	Models []readstore.Model
 }
@@ -470,6 +471,16 @@ type setup struct {
 func (s setup) config() (Config, error) {
 	s.Sources.Aggregates = s.Aggregates
 	s.Sources.Logger = s.Logger
+	log := cmp.Or(s.Logger, slog.Default())
+	guard := access.Config{Aggregates: s.Aggregates, Policies: s.Access, Logger: log}
+	for _, custom := range s.CustomQueries {
+		if custom.Reads.Tenanted {
+			guard.TenantQueries = append(guard.TenantQueries, custom.Action)
+		}
+	}
+
+	s.Config.Guard = access.NewGuard(guard)
+	s.Sources.Guard = s.Config.Guard
 	s.HasLogin = s.Authenticate != nil
 	if s.WaitFor == nil {
 		s.WaitFor = queryserver.WaitFor(s.Models, s.Lists)
@@ -536,7 +547,7 @@ func newFixture(t testing.TB, changes ...func(*setup)) *fixture {
 		},
 	}
 	s := setup{
-		Config:     Config{Commands: f.processor, Comments: shopComments()},
+		Config:     Config{Commands: f.processor, Comments: ShopComments()},
 		Sources:    sources,
 		Aggregates: all,
 		Logger:     slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
@@ -672,13 +683,5 @@ const placeBody = `{"customer":"c1","lines":[{"sku":"cd","name":"A CD","quantity
 
 var update = flag.Bool("update", false, "rewrite golden responses")
 
-// shopComments returns the comments of the shop's schemas.
-func shopComments() map[string]string {
-	entries := []program.Entry{{Schema: order.Schema}, {Schema: customer.Schema}}
-	resolved, err := program.NewCatalog(program.Builtins{}, entries...)
-	if err != nil {
-		panic(err) // the schemas are compiled in, so this is a programming error
-	}
-
-	return resolved.Comments
-}
+// ShopComments returns the comments of the shop's schemas. An external test file sets it.
+var ShopComments func() map[string]string

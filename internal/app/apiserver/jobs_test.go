@@ -14,7 +14,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/access"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
@@ -204,7 +205,7 @@ func TestFinishedJobsAreVisibleWithTheirStreams(t *testing.T) {
 			f := newJobsFixture(t, &fakeJobs{})
 			headers := []string{"Authorization", c.caller}
 			if c.chosenTenant != "" {
-				headers = append(headers, api.TenantHeader, c.chosenTenant)
+				headers = append(headers, access.TenantHeader, c.chosenTenant)
 			}
 
 			var listed []string
@@ -271,7 +272,7 @@ func TestJobRequests(t *testing.T) {
 		{"token", "GET", "/jobs?limit=10001", "", 400, "limit"},
 		{"token", "POST", "/jobs/retry", "{}", 400, jobs.AuthorHeader},
 		{"admin", "POST", "/jobs/drop", `{"all":true}`, 400, "unknown field"},
-		{"admin", "POST", "/jobs/drop", strings.Repeat(" ", operator.MaxRequestBytes+1), 413, ""},
+		{"admin", "POST", "/jobs/drop", strings.Repeat(" ", operatorapi.MaxRequestBytes+1), 413, ""},
 	} {
 		got := f.do(c.method, "/v1/pipeline"+c.path, c.body, "Authorization", c.caller).want(c.status)
 		assert.Contains(t, got.body, c.want, "%s: %s", c.caller, c.path)

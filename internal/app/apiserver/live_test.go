@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
@@ -25,7 +26,7 @@ import (
 
 // counter is a read model with one number, and a query of it. It permits everything until it is forbidden.
 type counter struct {
-	reads.Access
+	access.Policies
 	api       *API
 	forbidden atomic.Bool
 	// takes is how long a query reads. runs counts them, and busiest is the most that were reading at once.

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
 )
@@ -84,30 +83,21 @@ func TestOpenAPI(t *testing.T) {
 }
 
 var (
-	others = []apidoc.Operation{
+	others = []api.Endpoint{
 		{
-			Method:   http.MethodPost,
-			Path:     "/v1/auth/login",
-			ID:       "login",
-			Tag:      "auth",
-			Summary:  "Log in",
-			Body:     api.Principal{ID: "ada"},
-			Status:   200,
-			Response: api.Principal{ID: "ada"},
-			Problems: []string{"login_failed"},
+			Method: http.MethodPost, Path: "/v1/auth/login", Permission: api.Public, Backend: "identity",
+			ID: "login", Tag: "auth", Summary: "Log in",
+			Request:   api.Example(api.Principal{ID: "ada"}),
+			Responses: api.ReturnsExample(http.StatusOK, api.Principal{ID: "ada"}),
+			Problems:  []string{"login_failed"},
 		},
 		{
-			Method:  http.MethodDelete,
-			Path:    "/v1/auth/sessions/{id}",
-			ID:      "logout",
-			Tag:     "auth",
-			Summary: "End a session",
-			Private: true,
-			Role:    "admin",
-			Status:  204,
+			Method: http.MethodDelete, Path: "/v1/auth/sessions/{id}", Permission: api.WithRole("admin"),
+			Backend: "identity",
+			ID:      "logout", Tag: "auth", Summary: "End a session", Responses: api.NoContent,
 		},
 	}
-	theirProblems = []apidoc.Problem{
+	theirProblems = []api.ProblemKind{
 		{Code: "login_failed", Status: 401, Title: "Login failed", Text: "The password is wrong."},
 	}
 )
@@ -115,7 +105,7 @@ var (
 // The operations of other services are in the document and on the page, with their responses.
 func TestOthersAreDescribed(t *testing.T) {
 	f := newFixture(t)
-	f.api.cfg.Described = others
+	f.api.cfg.FeatureEndpoints = others
 	f.api.cfg.Problems = theirProblems
 	if err := f.api.buildDocuments(); err != nil {
 		t.Fatal(err)
@@ -147,11 +137,12 @@ func TestOthersAreDescribed(t *testing.T) {
 
 		checkParameters(t, o.Path, op)
 		security, _ := op["security"].([]any)
-		if len(security) > 0 != o.Private || op["responses"].(map[string]any)[strconv.Itoa(o.Status)] == nil {
+		status := strconv.Itoa(o.Responses[0].Status)
+		if len(security) > 0 != (o.Permission != api.Public) || op["responses"].(map[string]any)[status] == nil {
 			t.Errorf("%s: %v", o.Path, op)
 		}
 
-		if body, ok := op["requestBody"].(map[string]any); ok != (o.Body != nil) ||
+		if body, ok := op["requestBody"].(map[string]any); ok != (o.Request.Type != nil) ||
 			ok && body["content"].(map[string]any)["application/json"].(map[string]any)["example"] == nil {
 			t.Errorf("%s has no example", o.Path)
 		}
@@ -165,7 +156,7 @@ func TestOthersAreDescribed(t *testing.T) {
 		for method := range item.(map[string]any) {
 			ours := strings.HasPrefix(path, "/v1/auth/") || strings.HasPrefix(path, "/v1/users") ||
 				strings.HasPrefix(path, "/v1/me") || strings.HasPrefix(path, "/.well-known/")
-			if ours && !slices.ContainsFunc(ops, func(o apidoc.Operation) bool {
+			if ours && !slices.ContainsFunc(ops, func(o api.Endpoint) bool {
 				return o.Path == path && strings.EqualFold(o.Method, method)
 			}) {
 				t.Errorf("no service has the operation %s %s", method, path)

@@ -39,8 +39,9 @@ func (*fakePipeline) Status(context.Context) (*operator.PipelineStatus, error) {
 
 func (*fakePipeline) ClearCache() {}
 
-func (*fakePipeline) ListVersions(context.Context) ([]operator.ProjectionVersion, error) {
-	return []operator.ProjectionVersion{{State: operator.VersionBuilding, Problem: "secret"}}, nil
+func (*fakePipeline) ListVersions(context.Context) (operator.VersionList, error) {
+	version := operator.ProjectionVersion{State: operator.VersionBuilding, Problem: "secret"}
+	return operator.VersionList{Items: []operator.ProjectionVersion{version}}, nil
 }
 
 func (*fakePipeline) Rebuild(_ context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
@@ -105,11 +106,9 @@ func TestPipeline(t *testing.T) {
 	newFixture(t).do(http.MethodGet, "/v1/pipeline", "").want(404)
 }
 
-func (f *fakePipeline) ListForStream(
-	_ context.Context, log string, key event.StreamKey,
-) ([]operator.ConsumerStatus, error) {
-	f.requested = fmt.Sprintf("%s %s", log, key)
-	return nil, nil
+func (f *fakePipeline) List(_ context.Context, request operator.ListRequest) (operator.ConsumerList, error) {
+	f.requested = fmt.Sprintf("%s %s", request.Aggregate, request.Stream)
+	return operator.ConsumerList{}, nil
 }
 
 // A stream that is named in the wrong way must not seem to wait nowhere.

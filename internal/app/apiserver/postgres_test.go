@@ -235,22 +235,13 @@ type orderList struct {
 // No query with positions may report what it has read if PostgreSQL has restarted since the wait, not even "not found".
 func TestRestartFailsQueriesWithPositions(t *testing.T) {
 	l := newLive(t, func(c *setup) {
-		if c.Guard == nil {
+		if c.Sources.GuardProgress == nil {
 			t.Fatal("the sources in PostgreSQL have no Guard")
 		}
 
-		c.Guard = func() func(context.Context) error {
+		c.Sources.GuardProgress = func() func(context.Context) error {
 			return func(context.Context) error { return event.ErrUnavailable }
 		}
-		c.Endpoints = []api.Endpoint{{
-			Path:     "/v1/custom",
-			Reads:    readstore.Model{Name: "orders"},
-			Of:       c.Aggregates[0],
-			Response: struct{}{},
-			Handle: func(context.Context, api.EndpointRequest) (api.EndpointResponse, error) {
-				return api.EndpointResponse{Body: struct{}{}}, nil
-			},
-		}}
 	})
 	placed := l.side.Command("order", "o1", &orderv1.PlaceOrder{
 		Customer: "c1",
@@ -269,7 +260,6 @@ func TestRestartFailsQueriesWithPositions(t *testing.T) {
 		"/v1/orders/o1/commands/unknown":                404,
 		"/v1/events?correlation=" + placed.CommandID:    200,
 		"/v1/sales/daily?from=1997-01-01&to=1997-01-02": 200,
-		"/v1/custom": 200,
 	} {
 		if r := l.get(path, "Cqrs-After", placed.Position.String()); r.status != 503 {
 			t.Errorf("%s with a position: %d %s", path, r.status, r.body)

@@ -1,115 +1,80 @@
 package apiserver
 
 import (
-	"net/http"
 	"slices"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/documents"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
-// addRoutes adds the operations of everything that is configured. The order matters: if two routes match a request, the
-// first one is used. /docs lists the operations in the same order.
-func (a *API) addRoutes() {
-	a.addCustomRoutes()
-	if a.cfg.Admin != nil {
-		pipeline := consumerserver.HTTPConfig{Admin: a.cfg.Admin, Monitor: a.cfg.Monitor, Aggregates: a.cfg.Aggregates}
-		for _, operation := range consumerserver.HTTPRoutes(pipeline, a.cfg.Reads, a.cfg.Operations) {
-			a.add(operation.Describe, operation.Route)
-		}
+// Endpoints returns the endpoints that every program has.
+func Endpoints() []api.Endpoint {
+	return slices.Concat(operatorapi.Endpoints(), producerserver.Endpoints(), queryserver.Endpoints(),
+		[]api.Endpoint{api.PrincipalRoute.Endpoint}, documents.Table.Endpoints())
+}
 
-		for _, operation := range a.cfg.Operations {
-			a.cfg.Described = append(slices.Clip(a.cfg.Described), operation.Operation)
+// addRoutes adds the routes of everything that is configured.
+func (a *API) addRoutes() error {
+	cfg := &a.cfg
+	var custom []api.Route
+	for _, route := range cfg.CustomRoutes.Routes {
+		handler := routeapi.New(route, cfg.CustomRoutes, cfg.Logger)
+		custom = append(custom, api.Route{Endpoint: route.Endpoint(), Handle: handler.Serve})
+	}
+
+	for _, route := range cfg.Routes {
+		isDeclared := func(e api.Endpoint) bool { return e.String() == route.String() }
+		if !slices.ContainsFunc(cfg.FeatureEndpoints, isDeclared) { // A gateway would not forward its requests.
+			return configErrorf("a feature serves %s, which is missing from its Endpoints", route)
 		}
+	}
+
+	core := a.coreRoutes()
+	for _, route := range slices.Concat(custom, core) {
+		a.endpoints = append(a.endpoints, route.Endpoint)
+	}
+
+	// The core comes last, because its variables would also match the other paths.
+	return a.server.Add(slices.Concat(custom, cfg.Routes, core)...)
+}
+
+// coreRoutes returns the routes of the three stages and of the documents, in the order in which /docs lists them.
+func (a *API) coreRoutes() []api.Route {
+	cfg := &a.cfg
+	var pipeline []api.Route
+	if cfg.Admin != nil {
+		forOperators := consumerserver.HTTPConfig{Admin: cfg.Admin, Monitor: cfg.Monitor, Aggregates: cfg.Aggregates}
+		pipeline = consumerserver.HTTPRoutes(forOperators, cfg.Guard)
 	}
 
 	singleCommand, otherCommands := producerserver.HTTPRoutes(producerserver.HTTPConfig{
-		Aggregates:   a.cfg.Aggregates,
-		Commands:     a.cfg.Commands,
-		Check:        a.cfg.Check,
-		Assigner:     a.cfg.Assigner,
-		Signer:       a.cfg.Signer,
-		Preparer:     a.cfg.Preparer,
-		MaxBody:      a.cfg.MaxBody,
-		MaxBatchBody: a.cfg.MaxBatchBody,
-		MaxCommand:   a.cfg.MaxCommand,
-		Logger:       a.cfg.Logger,
-	}, a.cfg.Reads)
+		Aggregates:   cfg.Aggregates,
+		Commands:     cfg.Commands,
+		Check:        cfg.Check,
+		Assigner:     cfg.Assigner,
+		Signer:       cfg.Signer,
+		Preparer:     cfg.Preparer,
+		MaxBody:      cfg.MaxBody,
+		MaxBatchBody: cfg.MaxBatchBody,
+		MaxCommand:   cfg.MaxCommand,
+		Logger:       cfg.Logger,
+	}, cfg.Guard, cfg.Reads)
 	queries, serveLive := queryserver.HTTPRoutes(queryserver.HTTPConfig{
 		Server:        a.server,
-		Authenticate:  a.cfg.Authenticate,
-		Streams:       a.cfg.Streams,
-		Endpoints:     a.cfg.Endpoints,
-		Composites:    a.cfg.Composites,
-		Reactions:     a.cfg.Reactions,
-		Now:           a.cfg.Now,
-		Assigner:      a.cfg.Assigner,
-		SignsCommands: a.cfg.Signer != nil,
-	}, a.cfg.Reads)
+		Authenticate:  cfg.Authenticate,
+		Streams:       cfg.Streams,
+		Composites:    cfg.Composites,
+		Reactions:     cfg.Reactions,
+		Now:           cfg.Now,
+		Assigner:      cfg.Assigner,
+		SignsCommands: cfg.Signer != nil,
+	}, cfg.Guard, cfg.Reads)
 	a.server.HandleLive(serveLive)
-	for _, operation := range slices.Concat(singleCommand, queries, otherCommands) {
-		a.add(operation.Describe, operation.Route)
-	}
-
-	a.add(documents.DescribePrincipal, api.Route{
-		Method:    http.MethodGet,
-		Path:      "/v1/principal",
-		Anonymous: noAnonymous,
-		Handle:    api.GetPrincipal,
-	})
-	a.addDocumentRoutes()
-}
-
-// add registers a route with the server and with the documents. The describe function is nil for a route that the
-// OpenAPI document omits.
-func (a *API) add(describe func(*documents.Builder, *api.Route), route api.Route) {
-	a.server.Add(route)
-	a.operations = append(a.operations, documents.Operation{Route: route, Describe: describe})
-}
-
-// noAnonymous is a Route.Anonymous function that always requires a login. It is for operations that check no policy,
-// and would otherwise be open to everyone.
-func noAnonymous() bool { return false }
-
-// addCustomRoutes adds the application's routes. They come first, because the variables of the built-in routes would
-// also match their paths.
-func (a *API) addCustomRoutes() {
-	for _, route := range a.cfg.Routes.Routes {
-		a.add(documents.DescribeCustomRoute(route), api.Route{
-			Method:    route.Method,
-			Path:      route.Path,
-			Custom:    true,
-			Open:      route.Public,
-			Anonymous: noAnonymous,
-			Handle:    routeapi.New(route, a.cfg.Routes, a.cfg.Logger).Serve,
-		})
-	}
-}
-
-func (a *API) addDocumentRoutes() {
-	a.add(nil, api.Route{
-		Method: http.MethodGet,
-		Path:   "/openapi.json",
-		Open:   true,
-		Handle: a.documents.ServeOpenAPI,
-	})
-	if len(a.cfg.Topics) > 0 {
-		a.add(nil, api.Route{
-			Method:    http.MethodGet,
-			Path:      "/asyncapi.json",
-			Anonymous: noAnonymous,
-			Handle:    a.documents.ServeAsyncAPI,
-		})
-	}
-
-	a.add(nil, api.Route{
-		Method: http.MethodGet,
-		Path:   "/docs",
-		Open:   true,
-		Handle: a.documents.ServePage,
-	})
+	return slices.Concat(pipeline, singleCommand, queries, otherCommands, []api.Route{api.PrincipalRoute},
+		documents.Table.Routes(&a.documents))
 }

@@ -107,20 +107,6 @@ func (c *Catalog) ReadModels() []readmodel.Projection {
 	return append(out, c.Projections...)
 }
 
-// Paths returns the paths of the program's lists and queries.
-func (c *Catalog) Paths() []string {
-	var out []string
-	for _, l := range c.Lists {
-		out = append(out, "/v1/"+l.Type.Plural, "/v1/"+l.Type.Plural+"/{id}")
-	}
-
-	for _, q := range c.Queries {
-		out = append(out, q.Path)
-	}
-
-	return out
-}
-
 // Open returns the aggregate types that the HTTP API serves: all Types that are not Closed.
 func (c *Catalog) Open() []*aggregates.Type {
 	return slices.DeleteFunc(slices.Clone(c.Types), func(t *aggregates.Type) bool {

@@ -21,7 +21,7 @@ func (r *resolver) addComposite(entry Entry) error {
 		return configErrorf("%w", err)
 	}
 
-	for _, taken := range append(r.catalog.Paths(), r.builtinPaths...) {
+	for _, taken := range append(r.catalog.queryPaths(), r.builtinPaths...) {
 		isCommandPath := strings.HasSuffix(taken, "{command}") // commands use POST, so their paths cannot conflict
 		if !isCommandPath && overlap(strings.Split(taken, "/"), segments) {
 			return configErrorf("the composite route %s needs another path: %s could match the same request",

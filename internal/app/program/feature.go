@@ -10,6 +10,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -48,8 +49,9 @@ type Feature struct {
 	Describe func(*Program) []consumerinfo.Description
 	// Policies are added to the built-in policies.
 	Policies []policy.Source
-	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.
-	Routes string
+	// Endpoints are the feature's operations on the public port. Other parts cannot use their paths. Served has their
+	// handlers.
+	Endpoints []api.Endpoint
 	// Commands returns the feature's subcommands, for package cli. See package subcommand.
 	Commands func(*Program) []Command
 	// Keys creates the feature's keys in dir, unless they exist, and returns their paths. New keys get the given ID.

@@ -3,9 +3,11 @@ package program
 import (
 	"crypto/sha256"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
@@ -98,4 +100,20 @@ func policyID(name string) string {
 	hash := sha256.Sum256([]byte(name))
 	suffix := fmt.Sprintf("-%x", hash[:4])
 	return id.String()[:maxLength-len(suffix)] + suffix
+}
+
+// NewGuard returns the guard for the aggregates and queries of the catalog. Without policies, it permits everything.
+func (c *Catalog) NewGuard(policies *policy.Engine, log *slog.Logger) *access.Guard {
+	cfg := access.Config{Aggregates: c.Open(), Logger: log}
+	if policies != nil {
+		cfg.Policies = policies
+	}
+
+	for _, custom := range c.Queries {
+		if custom.Reads.Tenanted {
+			cfg.TenantQueries = append(cfg.TenantQueries, custom.Action)
+		}
+	}
+
+	return access.NewGuard(cfg)
 }

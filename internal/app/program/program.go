@@ -3,10 +3,10 @@ package program
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/part"
 )
@@ -22,21 +22,10 @@ type Program struct {
 	items []any
 }
 
-var (
-	// apiPaths are the fixed path prefixes of the core's API. The application's parts cannot use them.
-	apiPaths = []string{
-		"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal", "/v1/refusals",
-		"/docs", "/openapi.json", "/asyncapi.json",
-	}
-	// featurePaths matches the path prefixes in the routes of a feature, which are reserved, too. Group 1 is the first
-	// segment of a path, or the first two segments if the first one is shared.
-	featurePaths = regexp.MustCompile(`: "?((?:/v1|/\.well-known)?/[a-z][a-z.-]*)`)
-)
-
 // New checks the parts, and connects them. Errors wrap event.ErrConfig.
 func New(parts ...part.Part) (*Program, error) {
 	prog := &Program{}
-	builtIn := Builtins{ReservedNames: []string{"processor"}, Paths: slices.Clone(apiPaths)}
+	builtIn := Builtins{ReservedNames: []string{"processor"}, Paths: reservedPaths(apiserver.Endpoints())}
 	var entries []Entry
 	var sections []config.Section
 	var roles []config.Role
@@ -71,8 +60,11 @@ func New(parts ...part.Part) (*Program, error) {
 		prog.Features = append(prog.Features, feature)
 		builtIn.Types = slices.Concat(builtIn.Types, feature.Closed, feature.Aggregates)
 		builtIn.Closed = append(builtIn.Closed, feature.Closed...)
-		for _, match := range featurePaths.FindAllStringSubmatch(feature.Routes, -1) {
-			builtIn.Paths = append(builtIn.Paths, match[1])
+		builtIn.Paths = append(builtIn.Paths, reservedPaths(feature.Endpoints)...)
+		for _, endpoint := range feature.Endpoints {
+			if err := endpoint.Check(); err != nil {
+				return nil, err
+			}
 		}
 
 		if feature.Settings.Struct != nil {

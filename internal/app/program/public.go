@@ -1,8 +1,8 @@
 package program
 
 import (
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
@@ -33,7 +33,7 @@ func checkPublicList(list *listing.List) error {
 	}
 
 	for _, field := range list.Fields {
-		if field.Name == reads.TenantParam {
+		if field.Name == access.TenantParam {
 			return configErrorf("the public list of %s cannot be filtered by the field %q, because that parameter "+
 				"selects the tenant: remove the field from cqrsflow.List", list.Type.Plural, field.Name)
 		}
@@ -48,9 +48,9 @@ func checkPublicQuery(custom queryserver.Query) error {
 		return nil
 	}
 
-	if _, isDeclared := custom.Params[reads.TenantParam]; isDeclared {
+	if _, isDeclared := custom.Params[access.TenantParam]; isDeclared {
 		return configErrorf("the public query %s declares the parameter %q, which cqrsflow adds: remove it from "+
-			"Params, and use Request.Tenant", custom.Path, reads.TenantParam)
+			"Params, and use Request.Tenant", custom.Path, access.TenantParam)
 	}
 
 	return nil

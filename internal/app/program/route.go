@@ -129,7 +129,7 @@ func checkRouteTypes(route routeapi.Route) error {
 		}
 
 		declared[response.Status] = true
-		bodies = append(bodies, response.Body)
+		bodies = append(bodies, response.Type)
 	}
 
 	for _, body := range bodies {

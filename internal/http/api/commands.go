@@ -58,3 +58,6 @@ type Attempt struct {
 	Assignment    *Assignment `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
 	Events        []EventRef  `json:"events" doc:"The events that the command appended." nullable:"false"`
 }
+
+// DefaultMaxBatchBody limits the body of a batch, in bytes, unless the limit of a single command is higher.
+const DefaultMaxBatchBody = 16 << 20

@@ -1,77 +1,175 @@
 package api
 
 import (
-	"context"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
-// Endpoint is a GET operation of a feature.
+// Endpoint declares an operation of the public port. The router, the OpenAPI document, the gateway's default routes and
+// the paths that applications cannot use all follow from these values. An Endpoint needs no running process, so a
+// gateway can list the endpoints of the other roles.
 type Endpoint struct {
-	// Path may contain {id}, a stream ID.
-	Path string
-	// ID, Summary and About are the operation ID, the summary and the description in the OpenAPI document.
-	ID, Summary, About string
-	// Action is the name of the required permission. A policy must grant it for all rows, not only for the caller's.
-	Action string
-	// Self optionally names a parameter that contains a user ID. A caller who passes their own ID needs no permission
-	// for Action.
-	Self string
-	// Reads is the read model that Cqrs-After waits for; the zero value if there is none.
-	Reads readstore.Model
-	// Of is the aggregate type of the streams that the endpoint reads.
-	Of *aggregates.Type
-	// Paged endpoints have the parameters "limit" and "cursor", and respond with a page of states.
-	Paged bool
-	// Params are the other query parameters.
-	Params []EndpointParam
-	// Response is a value of the response's type. It is nil if the response is a state.
-	Response any
-	// Handle runs the query. The caller's permission has already been checked.
-	Handle func(ctx context.Context, r EndpointRequest) (EndpointResponse, error)
+	// Path may contain variables, which are segments in braces. {aggregates} is the plural of a registered aggregate
+	// type and {id} a stream ID; both are checked before the handler is called.
+	Method, Path string
+	Kind         Kind
+	// Permission is required.
+	Permission Permission
+	// Params are the query parameters, and any other one is rejected. They also describe headers, and the variables of
+	// the path other than {aggregates} and {id}.
+	Params []Param
+	// Live queries can also be served as server-sent events. The handler must read a single read model, and must call
+	// BeginRead of the query service exactly once before it reads.
+	Live bool
+	// SelectsTenant is set by AsPublic.
+	SelectsTenant bool
+
+	// The following fields are for the gateway. A routes file can override them.
+
+	// Backend is the handler behind the gateway. If it is empty, that is the router of the role "api".
+	Backend string
+	// Limits are the rate limits that a request counts against. The default is Requests.
+	Limits []Limit
+	// Timeout and MaxBody are zero for the gateway's defaults.
+	Timeout time.Duration
+	MaxBody int64
+	// Waits extends Timeout by the time in the header Prefer. Queries, commands and batches always wait.
+	Waits bool
+	// Audit writes every request to the audit log, not only rejected requests.
+	Audit bool
+	// EncodedSlash allows %2F in the variables of the path.
+	EncodedSlash bool
+
+	// The following fields are for the documents, which omit an endpoint without an ID. If the path has {aggregates},
+	// they list it once for each aggregate type: the ID is followed by the type's name, which also replaces
+	// {aggregate} in About, and the tag is the type's plural.
+
+	// ID is unique. Tag names the group. Summary is one line, and About is an optional longer description.
+	ID, Tag, Summary, About string
+	// Request is the zero value if there is no body.
+	Request Body
+	// Responses are the successful responses.
+	Responses []Body
+	// Of is the aggregate type of the states in the response, and List is the list that they come from, if any.
+	Of   *aggregates.Type
+	List *listing.List
+	// NoReadModel marks a query that cannot wait for positions.
+	NoReadModel bool
+	// Problems are the codes that the endpoint can return, in addition to those of all endpoints of its kind.
+	Problems []string
 }
 
-// EndpointParam is a query parameter. It accepts one of the values in OneOf. If OneOf is nil, the parameter is a
-// required ID.
-type EndpointParam struct {
-	Name, About string
-	OneOf       []string
+// Kind is the protocol that an endpoint follows.
+type Kind int
+
+// The kinds of endpoints.
+const (
+	// Plain endpoints exchange JSON, without further conventions.
+	Plain Kind = iota
+	// A Query waits for the positions in Cqrs-After, and its response has an entity tag.
+	Query
+	// A Command is deduplicated by its Idempotency-Key, so the gateway can repeat it.
+	Command
+	// A Batch has a command in each line, which counts against the limits like a request.
+	Batch
+	// Custom endpoints belong to the application. Their variables and query parameters are not checked.
+	Custom
+	// A Page is for people in browsers, who are identified by a cookie.
+	Page
+)
+
+// Limit is the name of one of the gateway's built-in rate limits.
+type Limit string
+
+// The built-in rate limits. The gateway defines their rates.
+const (
+	// Requests counts most requests of a caller.
+	Requests Limit = "requests"
+	// Lines counts the lines of batches, which do not use up a caller's other requests.
+	Lines Limit = "lines"
+	// Guesses counts logins.
+	Guesses Limit = "guesses"
+	// Accounts counts registrations, password resets and changes of credentials, which a flood of logins must not
+	// block.
+	Accounts Limit = "accounts"
+	// Refreshes counts the refreshes of tokens, each of which is a write.
+	Refreshes Limit = "refreshes"
+	// Documents counts the requests for the API's documents, which are large, and compressed each time.
+	Documents Limit = "documents"
+)
+
+// Body describes the body of a request or a response.
+type Body struct {
+	// Status is that of a response.
+	Status int
+	// Type is nil if there is no body.
+	Type reflect.Type
+	// Example is a value of Type. If it is nil, the documents derive one.
+	Example any
+	// ContentType is application/json by default.
+	ContentType string
 }
 
-// EndpointRequest is a request to an Endpoint.
-type EndpointRequest struct {
-	// Stream is the {id} in the path, or empty if the path has none.
-	Stream event.StreamID
-	// Params contains the values of Endpoint.Params, by name.
-	Params map[string]string
-	// Limit and Cursor select the page of a paged endpoint.
-	Limit  int
-	Cursor string
+// Example returns a body with the type of a value, and with that value as its example.
+func Example[T any](value T) Body { return Body{Type: reflect.TypeFor[T](), Example: value} }
+
+// Returns declares a 200 with a T.
+func Returns[T any]() []Body { return []Body{{Status: http.StatusOK, Type: reflect.TypeFor[T]()}} }
+
+// ReturnsExample declares a response with the type of a value, and with that value as its example.
+func ReturnsExample[T any](status int, value T) []Body {
+	return []Body{{Status: status, Type: reflect.TypeFor[T](), Example: value}}
 }
 
-// EndpointResponse is the response of an Endpoint: a Body, or States with the Cursor of the next page.
-type EndpointResponse struct {
-	Body   any
-	States []readstore.State
-	Cursor string
-}
+// NoContent declares a 204.
+var NoContent = []Body{{Status: http.StatusNoContent}}
 
-// QueryParams returns the query parameters that the endpoint accepts.
-func (e Endpoint) QueryParams() []QueryParam {
-	var out []QueryParam
-	for _, p := range e.Params {
-		if p.OneOf != nil {
-			out = append(out, ChoiceParam(p.Name, p.About, p.OneOf...))
-		} else {
-			out = append(out, TextParam(p.Name, p.About).AsRequired())
-		}
+// Check returns an error that wraps event.ErrConfig if the endpoint cannot be served.
+func (e Endpoint) Check() error {
+	switch {
+	case e.Method == "" || !strings.HasPrefix(e.Path, "/"):
+		return fmt.Errorf("%w: the endpoint %q needs a method, and a path that begins with a slash", event.ErrConfig, e)
+	case !e.Permission.isValid():
+		return fmt.Errorf("%w: the endpoint %s needs a permission, or api.Public", event.ErrConfig, e)
+	case e.ID != "" && e.Tag == "" && !e.IsPerAggregate():
+		return fmt.Errorf("%w: the endpoint %s needs a tag for the documents", event.ErrConfig, e)
 	}
 
-	if e.Paged {
-		out = append(out, LimitParam, CursorParam)
+	return nil
+}
+
+// String returns the method and the path.
+func (e Endpoint) String() string { return e.Method + " " + e.Path }
+
+// IsPerAggregate reports whether the path has the variable {aggregates}.
+func (e Endpoint) IsPerAggregate() bool { return strings.Contains(e.Path, "{aggregates}") }
+
+// AsPublic returns the endpoint as a public query. hasTenants reports whether its read model belongs to tenants.
+func (e Endpoint) AsPublic(hasTenants bool) Endpoint {
+	e.Permission = OptionalLogin
+	e.SelectsTenant = hasTenants
+	if hasTenants {
+		tenant := TextParam(access.TenantParam,
+			"The tenant. It is required without a login. A user can name only the tenant of the login.")
+		e.Params = append(slices.Clip(e.Params), tenant)
 	}
 
-	return out
+	return e
 }
+
+// IDOfPath derives a part of an ID from a path of the application: /v1/sales/{day} becomes sales_day.
+func IDOfPath(path string) string {
+	return strings.NewReplacer("/v1/", "", "/", "_", "-", "_", "{", "", "}", "").Replace(path)
+}
+
+// TagOfPath returns the segment of a path that follows /v1/.
+func TagOfPath(path string) string { return strings.Split(path, "/")[2] }

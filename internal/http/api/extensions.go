@@ -1,35 +1,29 @@
 package api
 
 import (
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Extensions contains the additions of features to the API. The zero value adds nothing.
 type Extensions struct {
-	// Endpoints are additional queries.
-	Endpoints []Endpoint
-	// Operations are additional operations for operators.
-	Operations []operator.Operation
+	// Routes serve the feature's endpoints that have no Backend.
+	Routes []Route
 	// Check validates a decoded command before it is published. A non-nil result rejects the request.
 	Check func(t *aggregates.Type, command any) *event.FieldError
 	// Assigner chooses the variants that decide commands.
 	Assigner Assigner
-	// Described are operations that other services serve at the same address. The OpenAPI document includes them.
-	Described []apidoc.Operation
-	// Problems are the problems that only the Described operations return.
-	Problems []apidoc.Problem
+	// Problems are the kinds of problems that only the feature's endpoints return.
+	Problems []ProblemKind
 	// Outbound are the outbound topics. The AsyncAPI document includes them.
-	Outbound []apidoc.OutboundTopic
+	Outbound []OutboundTopic
 }
 
 // Add adds the extensions of another feature. Only one feature can have a Check or an Assigner.
 func (e *Extensions) Add(other Extensions) {
-	e.Endpoints = append(e.Endpoints, other.Endpoints...)
-	e.Operations = append(e.Operations, other.Operations...)
-	e.Described = append(e.Described, other.Described...)
+	e.Routes = append(e.Routes, other.Routes...)
 	e.Problems = append(e.Problems, other.Problems...)
 	e.Outbound = append(e.Outbound, other.Outbound...)
 	if other.Check != nil {
@@ -39,4 +33,15 @@ func (e *Extensions) Add(other Extensions) {
 	if other.Assigner != nil {
 		e.Assigner = other.Assigner
 	}
+}
+
+// OutboundTopic describes an outbound topic for the AsyncAPI document.
+type OutboundTopic struct {
+	// Name is the application's name for the topic, and Topic its name in Kafka. Description may be empty.
+	Name, Topic, Description string
+	// Messages are the types of the data of its CloudEvents, and ContentType is their encoding.
+	Messages    []protoreflect.MessageDescriptor
+	ContentType string
+	// Tombstones and Raw report whether the topic also has records without a value, or in a custom format.
+	Tombstones, Raw bool
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"mime"
 	"net/http"
 	"strconv"
 	"strings"
@@ -113,3 +114,36 @@ func notModified(h http.Header, etag string) bool {
 
 // VersionTag returns the entity tag of a stream's version.
 func VersionTag(v event.Version) string { return `"` + strconv.FormatInt(int64(v), 10) + `"` }
+
+// EventsContentType is the content type of server-sent events.
+const EventsContentType = "text/event-stream"
+
+// AcceptsEvents reports whether a request is a GET whose Accept header prefers server-sent events to JSON, because they
+// have a higher weight (q), or have the same weight and come first.
+func AcceptsEvents(r *http.Request) bool {
+	if r.Method != http.MethodGet {
+		return false
+	}
+
+	accept := strings.ToLower(strings.Join(r.Header["Accept"], ","))
+	if !strings.Contains(accept, EventsContentType) {
+		return false
+	}
+
+	best := ""
+	bestWeight := 0.0
+	for item := range strings.SplitSeq(accept, ",") {
+		typ, params, _ := mime.ParseMediaType(item) // an invalid item matches neither type
+		weight, err := strconv.ParseFloat(params["q"], 64)
+		if err != nil {
+			weight = 1
+		}
+
+		if (typ == EventsContentType || typ == "application/json") && weight > bestWeight {
+			best = typ
+			bestWeight = weight
+		}
+	}
+
+	return best == EventsContentType
+}

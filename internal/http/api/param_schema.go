@@ -9,8 +9,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
-// QueryParam is a query parameter, as the route accepts it and as the document describes it.
-type QueryParam struct {
+// Param is a parameter of an endpoint, as the router accepts it and as the documents describe it.
+type Param struct {
+	// In is "query", "path" or "header".
+	In                string
 	Name, Description string
 	Schema            huma.Schema
 	// Required is only for the document. The handler must reject a request without the parameter.
@@ -18,32 +20,46 @@ type QueryParam struct {
 }
 
 // SchemaOf returns a pointer to a copy of the parameter's schema.
-func (p QueryParam) SchemaOf() *huma.Schema { return &p.Schema }
+func (p Param) SchemaOf() *huma.Schema { return &p.Schema }
 
 // Repeated returns a copy of the parameter that may be given several times.
-func (p QueryParam) Repeated() QueryParam {
+func (p Param) Repeated() Param {
 	array := huma.Schema{
 		Type:     huma.TypeArray,
 		Items:    p.SchemaOf(),
 		MinItems: new(1),
 		MaxItems: new(reads.MaxValues),
 	}
-	return QueryParam{Name: p.Name, Description: p.Description, Schema: array}
+	return Param{In: "query", Name: p.Name, Description: p.Description, Schema: array}
 }
 
 // AsRequired returns a copy of the parameter that is documented as required.
-func (p QueryParam) AsRequired() QueryParam {
+func (p Param) AsRequired() Param {
 	p.Required = true
 	return p
 }
 
 // TextParam returns a parameter that accepts any text.
-func TextParam(name, description string) QueryParam {
-	return QueryParam{Name: name, Description: description, Schema: huma.Schema{Type: huma.TypeString}}
+func TextParam(name, description string) Param {
+	return Param{In: "query", Name: name, Description: description, Schema: huma.Schema{Type: huma.TypeString}}
+}
+
+// PathParam describes a variable of a path.
+func PathParam(name, description string) Param {
+	param := TextParam(name, description).AsRequired()
+	param.In = "path"
+	return param
+}
+
+// HeaderParam describes a request header.
+func HeaderParam(name, description string) Param {
+	param := TextParam(name, description)
+	param.In = "header"
+	return param
 }
 
 // TextParams returns a TextParam for each name and description in a map, sorted by name.
-func TextParams(descriptions map[string]string) (params []QueryParam) {
+func TextParams(descriptions map[string]string) (params []Param) {
 	for _, name := range slices.Sorted(maps.Keys(descriptions)) {
 		params = append(params, TextParam(name, descriptions[name]))
 	}
@@ -52,24 +68,24 @@ func TextParams(descriptions map[string]string) (params []QueryParam) {
 }
 
 // TimeParam returns a parameter that accepts a time or a date.
-func TimeParam(name, description string) QueryParam {
+func TimeParam(name, description string) Param {
 	formats := []*huma.Schema{{Type: huma.TypeString, Format: "date-time"}, {Type: huma.TypeString, Format: "date"}}
-	return QueryParam{Name: name, Description: description, Schema: huma.Schema{AnyOf: formats}}
+	return Param{In: "query", Name: name, Description: description, Schema: huma.Schema{AnyOf: formats}}
 }
 
 // ChoiceParam returns a parameter that accepts one of the values.
-func ChoiceParam(name, description string, values ...string) QueryParam {
+func ChoiceParam(name, description string, values ...string) Param {
 	s := huma.Schema{Type: huma.TypeString}
 	for _, v := range values {
 		s.Enum = append(s.Enum, v)
 	}
 
-	return QueryParam{Name: name, Description: description, Schema: s}
+	return Param{In: "query", Name: name, Description: description, Schema: s}
 }
 
 // NumberParam returns an integer parameter. A maximum of zero means that there is no maximum. A defaultValue of zero
 // means that there is no default.
-func NumberParam(name, description string, minimum, maximum, defaultValue int) QueryParam {
+func NumberParam(name, description string, minimum, maximum, defaultValue int) Param {
 	schema := huma.Schema{Type: huma.TypeInteger}
 	schema.Minimum = new(float64(minimum))
 	if maximum > 0 {
@@ -80,7 +96,7 @@ func NumberParam(name, description string, minimum, maximum, defaultValue int) Q
 		schema.Default = defaultValue
 	}
 
-	return QueryParam{Name: name, Description: description, Schema: schema}
+	return Param{In: "query", Name: name, Description: description, Schema: schema}
 }
 
 // Parameters of operations that return pages.
@@ -88,3 +104,7 @@ var (
 	LimitParam  = NumberParam("limit", "Maximum number of items to return.", 1, reads.MaxLimit, DefaultLimit)
 	CursorParam = TextParam("cursor", "The cursor of the previous page. All other parameters must be the same.")
 )
+
+// UnitParam describes UnitHeader.
+var UnitParam = HeaderParam(UnitHeader, "The customer that the command is for, if its body does not name one. "+
+	"Experiments whose unit is the customer use it if the stream has no variant yet.")

@@ -36,7 +36,7 @@ type Params struct {
 // not arrays. A filter that is empty by mistake, for example because of an unset shell variable, would select
 // everything. Only "q" (the search text) and "cursor" may be empty: a search form sends an empty "q", and the first
 // page has no cursor.
-func ParseParams(rawQuery string, known []QueryParam) (*Params, error) {
+func ParseParams(rawQuery string, known []Param) (*Params, error) {
 	// This check comes first, because url.ParseQuery has a limit too, and its error would be reported as a syntax
 	// error.
 	if count := strings.Count(rawQuery, "&") + 1; count > maxParams {
@@ -52,7 +52,7 @@ func ParseParams(rawQuery string, known []QueryParam) (*Params, error) {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		i := slices.IndexFunc(known, func(p QueryParam) bool { return p.Name == name })
+		i := slices.IndexFunc(known, func(p Param) bool { return p.Name == name })
 		count := len(values[name])
 		switch {
 		case i < 0:
@@ -71,7 +71,7 @@ func ParseParams(rawQuery string, known []QueryParam) (*Params, error) {
 }
 
 // unknownParam returns the problem for a parameter that the route does not accept. It lists the known parameters.
-func unknownParam(name string, known []QueryParam) *Problem {
+func unknownParam(name string, known []Param) *Problem {
 	message := "there is no such parameter"
 	separator := "; there are "
 	for _, param := range known {

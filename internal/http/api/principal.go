@@ -6,8 +6,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// GetPrincipal is GET /v1/principal.
-func GetPrincipal(c *Call) error {
+// PrincipalRoute returns the caller's identity, for every method of authentication.
+var PrincipalRoute = Route{
+	Method: http.MethodGet, Path: "/v1/principal", Permission: LoggedIn, Handle: getPrincipal,
+	ID: "getPrincipal", Tag: "principal", Summary: "Get the caller",
+	About:     "The caller's identity and effective roles, regardless of how the caller was authenticated.",
+	Responses: Returns[Principal](),
+}
+
+func getPrincipal(c *Call) error {
 	caller := principal.FromContext(c.Request.Context())
 	return c.WriteJSON(http.StatusOK, Principal{
 		Kind:   string(caller.Kind),

@@ -8,7 +8,7 @@ import (
 // ProblemOfOutcome returns the problem for a command that was refused.
 func ProblemOfOutcome(outcome wire.Outcome) *Problem {
 	if outcome.IsReleaseMismatch() {
-		return NewProblem(CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
+		return Unavailable(outcome.Message)
 	}
 
 	var code string // selects the status and the title
@@ -21,7 +21,7 @@ func ProblemOfOutcome(outcome wire.Outcome) *Problem {
 		code = invalidProblemCode(outcome.Code)
 	case event.Denied:
 		if outcome.Code == wire.CodePrincipalExpired { // the command waited too long in this process
-			return NewProblem(CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
+			return Unavailable(outcome.Message)
 		}
 
 		code = CodeDenied

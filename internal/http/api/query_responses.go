@@ -155,3 +155,11 @@ type Preview struct {
 type PreviewList struct {
 	Items []Preview `json:"items" nullable:"false"`
 }
+
+// These types stand for responses in an Endpoint, whose schemas only the documents know.
+type (
+	// State is the state of a stream, with its ID and version.
+	State json.RawMessage
+	// Outcome is an Accepted or a Problem.
+	Outcome json.RawMessage
+)

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"maps"
 	"net/http"
 	"runtime/debug"
 	"strconv"
@@ -16,8 +15,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/model/transport"
 	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
@@ -26,9 +23,9 @@ import (
 // problems, and logs the request at debug level.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	call := &Call{Conn: w, Trace: httpserver.TraceOf(r.Header), proxies: s.cfg.Proxies}
+	call := &Call{Conn: w, Trace: TraceOf(r.Header), proxies: s.cfg.Proxies}
 	call.span = call.Trace.Begin(s.cfg.Tracer, r, "api")
-	out := &httpserver.ResponseRecorder{ResponseWriter: w}
+	out := &ResponseRecorder{ResponseWriter: w}
 	call.Writer, call.Request = out, r
 	header := out.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -47,7 +44,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			failure = s.handlePanic(call, out, recovered)
 		}
 
-		httpserver.EndSpan(call.span, r.Method, call.pattern, out.Status)
+		pattern := ""
+		if call.route != nil {
+			pattern = call.route.Path
+		}
+
+		EndSpan(call.span, r.Method, pattern, out.Status)
 		s.logAccess(call, out, start, failure)
 	}()
 	defer func() {
@@ -71,10 +73,11 @@ func (s *Server) serve(call *Call) error {
 		return err
 	}
 
-	call.pattern = route.Path
+	call.route = route
+	call.segments = segments
 	unauthenticated := call.Request // a live query authenticates this request again while it is open
-	if !route.Open {
-		if err := s.authenticate(call, route); err != nil {
+	if route.Permission != Public {
+		if err := s.authenticate(call); err != nil {
 			return err
 		}
 
@@ -83,13 +86,13 @@ func (s *Server) serve(call *Call) error {
 		}
 	}
 
-	if err := s.Bind(call, route, segments); err != nil {
+	if err := s.bind(call); err != nil {
 		return err
 	}
 
 	call.Authenticated = principal.FromContext(call.Request.Context())
 	if route.SelectsTenant {
-		ctx, err := s.permissions.EnterPublicTenant(call.Request.Context(), call.Origin(), call.selectedTenant)
+		ctx, err := s.guard.EnterPublicTenant(call.Request.Context(), call.Origin(), call.selectedTenant)
 		if err != nil {
 			return err
 		}
@@ -97,11 +100,21 @@ func (s *Server) serve(call *Call) error {
 		call.Request = call.Request.WithContext(ctx)
 	}
 
-	if sse.Requested(call.Request) && !route.Custom {
-		return s.serveLive(call, route, segments, unauthenticated)
+	if AcceptsEvents(call.Request) && route.Kind != Custom {
+		return s.serveLive(call, &route.Endpoint, unauthenticated)
 	}
 
 	return route.Handle(call)
+}
+
+// Repeat serves a copy of a call again, as a run of its live query. It parses the request again, because a custom
+// query may modify its parameters.
+func (s *Server) Repeat(call *Call) error {
+	if err := s.bind(call); err != nil {
+		return err
+	}
+
+	return call.route.Handle(call)
 }
 
 // Report returns the problem for err, and logs it if it is a server error (5xx), or has exceeded a server's limit.
@@ -126,44 +139,27 @@ func (s *Server) Report(call *Call, err error) Problem {
 }
 
 // writeProblem responds with the problem for err.
-func (s *Server) writeProblem(call *Call, out *httpserver.ResponseRecorder, err error) {
+func (s *Server) writeProblem(call *Call, out *ResponseRecorder, err error) {
 	problem := s.Report(call, err)
 	if out.Status != 0 {
 		// The response has already begun, so only a broken connection can show that it is incomplete.
 		panic(http.ErrAbortHandler)
 	}
 
-	if httpserver.MayBeRetry(call.Request) {
-		problem.NoteEarlierAttempts()
-	}
-
-	header := out.Header()
-	maps.Copy(header, problem.header)
-
-	header.Set("Content-Type", "application/problem+json")
-	header.Set("Cache-Control", "no-store")
-	body, err := json.Marshal(&problem)
-	if err != nil {
-		s.cfg.Logger.Error("problem cannot be encoded", "error", err, "traceId", call.Trace.TraceID)
-		body = []byte(`{"type":"/docs#problem-internal","title":"Internal error","status":500,"code":"internal"}`)
-		problem.Status = http.StatusInternalServerError
-	}
-
-	out.WriteHeader(problem.Status)
-	_, _ = out.Write(append(body, '\n')) // fails only if the caller has disconnected
+	problem.Write(out, call.Request, call.Trace.TraceID)
 }
 
 // handlePanic logs a panic with its stack, responds with an internal error, and returns that error.
-func (s *Server) handlePanic(c *Call, out *httpserver.ResponseRecorder, recovered any) error {
+func (s *Server) handlePanic(c *Call, out *ResponseRecorder, recovered any) error {
 	s.cfg.Logger.Error("request panicked", "method", c.Request.Method, "path", c.Request.URL.Path,
 		"traceId", c.Trace.TraceID, "panic", usercode.RedactPanic(recovered), "stack", string(debug.Stack()))
-	err := NewProblem(CodeInternal, "Something went wrong in the server.")
+	err := InternalError()
 	s.writeProblem(c, out, err)
 	return err
 }
 
 // logAccess logs a finished request at debug level.
-func (s *Server) logAccess(call *Call, out *httpserver.ResponseRecorder, start time.Time, err error) {
+func (s *Server) logAccess(call *Call, out *ResponseRecorder, start time.Time, err error) {
 	ctx := call.Request.Context()
 	if !s.cfg.Logger.Enabled(ctx, slog.LevelDebug) {
 		return

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
 // queryName is the first name of the placeholders that stand for query parameters, such as {query.limit}.
@@ -18,7 +17,7 @@ const queryName = "query"
 var passedParam = regexp.MustCompile(`^([^={}]+)=\{` + queryName + `\.((?:\.|` + nameChar + `)+)\}$`)
 
 // QueryParams returns the query parameters that the route accepts, which are those that its parts use.
-func (r Route) QueryParams() []api.QueryParam {
+func (r Route) QueryParams() []api.Param {
 	var names []string
 	for _, part := range r.Parts {
 		_, passed := part.split()
@@ -28,7 +27,7 @@ func (r Route) QueryParams() []api.QueryParam {
 	}
 
 	slices.Sort(names)
-	var params []api.QueryParam
+	var params []api.Param
 	for _, name := range slices.Compact(names) {
 		params = append(params, api.TextParam(name, "Replaces `{query."+name+"}` in the requests.").Repeated())
 	}
@@ -38,10 +37,9 @@ func (r Route) QueryParams() []api.QueryParam {
 
 // checkQuery returns a problem if a query string is malformed, or has a parameter that no part uses. If such a
 // parameter were ignored, the caller would take an unfiltered response for a filtered one.
-func (r Route) checkQuery(rawQuery string) *httpserver.Problem {
+func (r Route) checkQuery(rawQuery string) *api.Problem {
 	if _, err := api.ParseParams(rawQuery, r.QueryParams()); err != nil {
-		p := api.ProblemOf(err)
-		return httpserver.NewProblem(p.Status, p.Code, p.Title, p.Detail, p.Errors...)
+		return api.ProblemOf(err)
 	}
 
 	return nil

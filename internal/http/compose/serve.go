@@ -14,7 +14,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // maxPartBytes is the maximum size of a part's response.
@@ -24,7 +24,7 @@ const maxPartBytes = 4 << 20
 type result struct {
 	done    chan struct{}
 	body    []byte
-	problem *httpserver.Problem
+	problem *api.Problem
 	header  http.Header
 }
 
@@ -34,9 +34,9 @@ type partKey struct{}
 // Serve responds to a request whose path matches the route. The route must have passed Check. Serve sends the request
 // of each part to the next handler. A part that refers to other parts waits until they have finished. If a required
 // part fails, Serve writes nothing and returns that part's problem.
-func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler) *httpserver.Problem {
+func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler) *api.Problem {
 	if req.Context().Value(partKey{}) != nil {
-		return httpserver.InternalError().Because(
+		return api.InternalError().Because(
 			fmt.Errorf("the composite route %s is a part of another one, or of itself", r.Path))
 	}
 
@@ -74,7 +74,7 @@ func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler
 // write responds with a JSON object that has one member for each part, in the order of the parts.
 func (r Route) write(w http.ResponseWriter, results map[string]*result) {
 	out := bytes.NewBufferString("{")
-	problems := map[string]*httpserver.Problem{}
+	problems := map[string]*api.Problem{}
 	for i, part := range r.Parts {
 		res := results[part.Name]
 		if res.problem != nil {
@@ -167,8 +167,8 @@ func (r Route) fetch(
 	}
 }
 
-func timeoutProblem(p Part) *httpserver.Problem {
-	return httpserver.NewProblem(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout",
+func timeoutProblem(p Part) *api.Problem {
+	return api.NewProblem(api.CodeTimeout,
 		"The part "+p.Name+" did not respond in time.")
 }
 
@@ -179,16 +179,16 @@ func (r Route) target(
 	part Part,
 	requestURL *url.URL,
 	results map[string]*result,
-) (*url.URL, *httpserver.Problem) {
-	var problem *httpserver.Problem // the first failure
+) (*url.URL, *api.Problem) {
+	var problem *api.Problem // the first failure
 
 	// fill replaces the placeholders in text. A value is unusable if it is empty or consists only of unusableChars.
 	fill := func(text, unusableChars string, escape func(string) string) string {
 		return placeholder.ReplaceAllStringFunc(text, func(reference string) string {
 			value, failure := r.value(ctx, part, reference, requestURL, results)
 			if failure == nil && strings.Trim(value, unusableChars) == "" {
-				failure = httpserver.NotFound(
-					"The part " + part.Name + " needs " + reference + ", which has no usable value.")
+				failure = api.NewProblem(api.CodeNotFound,
+					"The part "+part.Name+" needs "+reference+", which has no usable value.")
 			}
 
 			if problem == nil {
@@ -209,7 +209,7 @@ func (r Route) target(
 
 	target, err := url.ParseRequestURI(path)
 	if err != nil {
-		return nil, httpserver.InternalError().Because(err)
+		return nil, api.InternalError().Because(err)
 	}
 
 	target.RawQuery = appendPassed(query, passed, requestURL.Query())
@@ -224,7 +224,7 @@ func (r Route) value(
 	reference string,
 	requestURL *url.URL,
 	results map[string]*result,
-) (string, *httpserver.Problem) {
+) (string, *api.Problem) {
 	name, field, refersToPart := strings.Cut(strings.Trim(reference, "{}"), ".")
 	if !refersToPart {
 		// The request matched the route, so its path has this segment, and the segment is escaped correctly.
@@ -260,7 +260,7 @@ func (r Route) value(
 
 // recorder keeps the response of a part.
 type recorder struct {
-	httpserver.ResponseBuffer
+	api.ResponseBuffer
 	// incomplete is set if the response was aborted or is too large.
 	incomplete bool
 }
@@ -281,9 +281,9 @@ func (w *recorder) Write(b []byte) (int, error) {
 func (w *recorder) text() []byte { return bytes.TrimSpace(w.Body.Bytes()) }
 
 // problem returns the problem that the response represents, or nil if the response is JSON or empty.
-func (w *recorder) problem(p Part) *httpserver.Problem {
-	unusable := func(reason string) *httpserver.Problem {
-		return httpserver.NewProblem(http.StatusBadGateway, "bad_gateway", "Bad gateway",
+func (w *recorder) problem(p Part) *api.Problem {
+	unusable := func(reason string) *api.Problem {
+		return api.NewProblem(api.CodeBadGateway,
 			"The response of the part "+p.Name+" "+reason+".")
 	}
 
@@ -302,8 +302,8 @@ func (w *recorder) problem(p Part) *httpserver.Problem {
 }
 
 // decodeProblem converts an error response to a problem.
-func (w *recorder) decodeProblem() *httpserver.Problem {
-	var decoded httpserver.Problem
+func (w *recorder) decodeProblem() *api.Problem {
+	var decoded api.Problem
 	if err := json.Unmarshal(w.Body.Bytes(), &decoded); err != nil { // a third-party backend may use another format
 		decoded.Errors = nil
 	}
@@ -314,7 +314,7 @@ func (w *recorder) decodeProblem() *httpserver.Problem {
 
 	code := cmp.Or(decoded.Code, "part_failed")
 	title := cmp.Or(decoded.Title, http.StatusText(w.Status))
-	problem := httpserver.NewProblem(w.Status, code, title, decoded.Detail, decoded.Errors...)
+	problem := api.CustomProblem(w.Status, code, title, decoded.Detail, decoded.Errors...)
 	for _, name := range []string{"Retry-After", "WWW-Authenticate"} {
 		if value := w.Header().Get(name); value != "" {
 			problem = problem.With(name, value)

@@ -9,8 +9,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
@@ -130,13 +130,13 @@ const topicsDescription = "The processor reads commands, and writes events and o
 	"transaction markers also use offsets."
 
 // AsyncAPI returns the AsyncAPI document as JSON. appComments contains the comments of the application's schemas.
-func AsyncAPI(topics []Topics, outbound []apidoc.OutboundTopic, appComments map[string]string) ([]byte, error) {
+func AsyncAPI(topics []Topics, outbound []api.OutboundTopic, appComments map[string]string) ([]byte, error) {
 	texts, err := loadComments(appComments)
 	if err != nil {
 		return nil, fmt.Errorf("comments of the schemas: %w", err)
 	}
 
-	builder := &Builder{comments: texts, registry: huma.NewMapRegistry(SchemaPrefix, huma.DefaultSchemaNamer)}
+	builder := &builder{comments: texts, registry: huma.NewMapRegistry(SchemaPrefix, huma.DefaultSchemaNamer)}
 	files := protofile.New(texts)
 	doc := &asyncDocument{
 		AsyncAPI:           "3.0.0",
@@ -192,7 +192,7 @@ func AsyncAPI(topics []Topics, outbound []apidoc.OutboundTopic, appComments map[
 }
 
 // addChannels adds the three topics of an aggregate type or a boundary, with their messages.
-func (b *Builder) addChannels(doc *asyncDocument, files *protofile.Files, topics Topics) {
+func (b *builder) addChannels(doc *asyncDocument, files *protofile.Files, topics Topics) {
 	typ := topics.Type
 	aboutCommands := "Commands to " + typ.Plural +
 		". Anyone who may write to the topic can publish them; `cqrs-auth` or the topic identifies the sender."
@@ -242,7 +242,7 @@ func (doc *asyncDocument) addMessage(c *asyncChannel, m *asyncMessage) {
 }
 
 // asyncCommand describes a command as JSON, which is easier to write by hand. The processor accepts protobuf as well.
-func (b *Builder) asyncCommand(
+func (b *builder) asyncCommand(
 	files *protofile.Files,
 	command aggregates.Command,
 	descriptor protoreflect.MessageDescriptor,

@@ -6,7 +6,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/protofile"
 )
@@ -23,7 +23,7 @@ const outboundDescription = "Read with the isolation level read_committed, to re
 
 // addOutboundChannel adds an outbound topic with its messages. The messages are listed under the channel's name,
 // because the same type can also be an event, or have another encoding in another topic.
-func (b *Builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files, topic apidoc.OutboundTopic) {
+func (b *builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files, topic api.OutboundTopic) {
 	// No aggregate type has a dash in its name, so this name is not that of another channel.
 	name := "outbound-" + topic.Name
 	about := cmp.Or(topic.Description, "The outbound topic "+topic.Name+".") + "\n\n" + outboundDescription
@@ -64,7 +64,7 @@ func (b *Builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files,
 }
 
 // outboundMessage describes a CloudEvent of an outbound topic.
-func (b *Builder) outboundMessage(
+func (b *builder) outboundMessage(
 	files *protofile.Files,
 	descriptor protoreflect.MessageDescriptor,
 	contentType string,

@@ -1,47 +1,43 @@
 // Package documents builds and serves the documents of the HTTP API: the OpenAPI document, the AsyncAPI document, and
-// the page /docs. They are derived from the routes and from the descriptors of the aggregates' messages.
+// the page /docs. They are derived from the endpoints and from the descriptors of the aggregates' messages.
 package documents
 
 import (
 	"bytes"
 	"fmt"
+	"net/http"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Config is the input of Build. Most fields are documented in apiserver.Config.
 type Config struct {
-	// Operations are the operations of the API, in the order in which /docs lists them.
-	Operations []Operation
+	// Endpoints are in the order in which /docs lists them.
+	Endpoints []api.Endpoint
 	// HasTenants reports whether operations accept the header Cqrs-Tenant.
 	HasTenants bool
 
 	Aggregates   []*aggregates.Type
 	Topics       []Topics
-	Outbound     []apidoc.OutboundTopic
+	Outbound     []api.OutboundTopic
 	Comments     map[string]string
 	ForeignLogin bool
-	Described    []apidoc.Operation
-	Problems     []apidoc.Problem
+	Problems     []api.ProblemKind
 }
 
-// Operation is a route together with its description.
-type Operation struct {
-	Route api.Route
-	// Describe adds the route to the OpenAPI document. It is one of the Describe functions of this package, or nil for
-	// a route that is not documented.
-	Describe func(*Builder, *api.Route)
-}
-
-// Operations are routes in the order in which the server tries them, and in which /docs lists them.
-type Operations []Operation
-
-// Add appends a route with its description.
-func (o *Operations) Add(describe func(*Builder, *api.Route), route api.Route) {
-	*o = append(*o, Operation{Route: route, Describe: describe})
+// Table has the endpoints of the documents themselves.
+var Table = api.Table[*Documents]{
+	{
+		Method: http.MethodGet, Path: "/openapi.json", Permission: api.Public, Handle: (*Documents).serveOpenAPI,
+		Limits: []api.Limit{api.Documents},
+	},
+	{Method: http.MethodGet, Path: "/asyncapi.json", Permission: api.LoggedIn, Handle: (*Documents).serveAsyncAPI},
+	{
+		Method: http.MethodGet, Path: "/docs", Permission: api.Public, Handle: (*Documents).servePage,
+		Limits: []api.Limit{api.Documents},
+	},
 }
 
 // Documents contains the finished documents.
@@ -54,8 +50,7 @@ type Documents struct {
 	Page []byte
 }
 
-// ServeOpenAPI is GET /openapi.json.
-func (d *Documents) ServeOpenAPI(c *api.Call) error {
+func (d *Documents) serveOpenAPI(c *api.Call) error {
 	document, err := d.OpenAPI()
 	if err != nil {
 		return fmt.Errorf("encode the OpenAPI document: %w", err)
@@ -64,8 +59,7 @@ func (d *Documents) ServeOpenAPI(c *api.Call) error {
 	return c.WriteStatic("application/json", document)
 }
 
-// ServeAsyncAPI is GET /asyncapi.json.
-func (d *Documents) ServeAsyncAPI(c *api.Call) error {
+func (d *Documents) serveAsyncAPI(c *api.Call) error {
 	return c.WriteStatic("application/json", d.AsyncAPI)
 }
 
@@ -76,8 +70,8 @@ const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancesto
 // hostCharacters are the characters that a host may contain. They need no escaping in HTML.
 const hostCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]"
 
-// ServePage is GET /docs. It puts the address that the browser uses into the examples.
-func (d *Documents) ServePage(call *api.Call) error {
+// servePage puts the address that the browser uses into the examples.
+func (d *Documents) servePage(call *api.Call) error {
 	call.Writer.Header().Set("Content-Security-Policy", pagePolicy)
 	host := call.Request.Host
 	secure := call.Request.TLS != nil

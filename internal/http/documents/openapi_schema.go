@@ -41,12 +41,12 @@ func loadComments(appComments map[string]string) (map[string]string, error) {
 }
 
 // dto returns a reference to the schema of a Go type.
-func (b *Builder) dto(t reflect.Type) *huma.Schema {
+func (b *builder) dto(t reflect.Type) *huma.Schema {
 	return b.registry.Schema(t, true /* allowRef */, "" /* hint */)
 }
 
-// dtoOf is like Builder.dto, with the Go type as a type parameter.
-func dtoOf[T any](b *Builder) *huma.Schema { return b.dto(reflect.TypeFor[T]()) }
+// dtoOf is like builder.dto, with the Go type as a type parameter.
+func dtoOf[T any](b *builder) *huma.Schema { return b.dto(reflect.TypeFor[T]()) }
 
 // direction selects how a message looks as JSON: as callers send it, or as they receive it (see codec.JSON).
 type direction int
@@ -57,7 +57,7 @@ const (
 )
 
 // message returns a reference to the schema of a protobuf message.
-func (b *Builder) message(descriptor protoreflect.MessageDescriptor, dir direction) *huma.Schema {
+func (b *builder) message(descriptor protoreflect.MessageDescriptor, dir direction) *huma.Schema {
 	if schema := wellKnownSchema(descriptor); schema != nil {
 		return schema
 	}
@@ -108,7 +108,7 @@ func wellKnownSchema(m protoreflect.MessageDescriptor) *huma.Schema {
 }
 
 // fieldSchema returns the schema of a field, which may be a list or a map.
-func (b *Builder) fieldSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
+func (b *builder) fieldSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
 	var schema *huma.Schema
 	switch {
 	case field.IsMap():
@@ -154,7 +154,7 @@ func zeroValueOf(field protoreflect.FieldDescriptor, schema *huma.Schema) any {
 }
 
 // elementSchema returns the schema of a single value of a field.
-func (b *Builder) elementSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
+func (b *builder) elementSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
 	switch field.Kind() {
 	case protoreflect.BoolKind:
 		return &huma.Schema{Type: huma.TypeBoolean}
@@ -264,7 +264,7 @@ var schemaNames = map[reflect.Type]string{
 // still taken, it gets a number.
 func schemaNamer() func(t reflect.Type, hint string) string {
 	taken := map[string]reflect.Type{}
-	module, _, _ := strings.Cut(reflect.TypeFor[Builder]().PkgPath(), "/internal/")
+	module, _, _ := strings.Cut(reflect.TypeFor[builder]().PkgPath(), "/internal/")
 	return func(t reflect.Type, hint string) string {
 		for t.Kind() == reflect.Pointer {
 			t = t.Elem()

@@ -45,7 +45,7 @@ func TestZeroValuesOfFields(t *testing.T) {
 		field(&descriptorpb.SourceCodeInfo_Location{}, "path"): nil, // repeated
 	} {
 		t.Run(string(descriptor.FullName()), func(t *testing.T) {
-			require.Equal(t, want, new(Builder).fieldSchema(descriptor, received).Extensions["x-zero-value"])
+			require.Equal(t, want, new(builder).fieldSchema(descriptor, received).Extensions["x-zero-value"])
 		})
 	}
 }

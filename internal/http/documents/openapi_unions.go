@@ -15,7 +15,7 @@ import (
 
 // union adds a named copy of the base schema whose values must also match one of the variants. It returns a reference
 // to the copy. Here, a variant is an alternative of a union, and is unrelated to experiments.
-func (b *Builder) union(name string, base *huma.Schema, variants []*huma.Schema) *huma.Schema {
+func (b *builder) union(name string, base *huma.Schema, variants []*huma.Schema) *huma.Schema {
 	s := *b.registry.SchemaFromRef(base.Ref)
 	s.OneOf = variants
 	b.registry.Map()[name] = &s
@@ -37,7 +37,7 @@ func orNull(s *huma.Schema) *huma.Schema {
 
 // eventVariants returns the variants of an Event of these aggregate types. Old event types are left out, because
 // callers receive such events upcast to a current type.
-func (b *Builder) eventVariants(types ...*aggregates.Type) (variants []*huma.Schema) {
+func (b *builder) eventVariants(types ...*aggregates.Type) (variants []*huma.Schema) {
 	seen := map[string]bool{} // aggregate types can share an event
 	for _, typ := range types {
 		for _, name := range typ.Appended {
@@ -62,7 +62,7 @@ func (b *Builder) eventVariants(types ...*aggregates.Type) (variants []*huma.Sch
 }
 
 // addUnions converts the schemas that can describe any aggregate type into unions.
-func (b *Builder) addUnions() {
+func (b *builder) addUnions() {
 	var awaited, streams []*huma.Schema
 	for _, typ := range b.cfg.Aggregates {
 		streams = append(streams, variant(map[string]*huma.Schema{

@@ -15,7 +15,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // docsHTML is the template of the page /docs.
@@ -24,7 +24,7 @@ import (
 var docsHTML string
 
 // renderPage renders the document for people, as one page that loads nothing else.
-func (b *Builder) renderPage() ([]byte, error) {
+func (b *builder) renderPage() ([]byte, error) {
 	tmpl, err := template.New("docs").Funcs(template.FuncMap{
 		"prose":      markdownToHTML,
 		"type":       b.typeOf,
@@ -82,7 +82,7 @@ func markdownToHTML(s string) template.HTML {
 func anchor(op *huma.Operation) string { return op.OperationID }
 
 // typeOf describes a schema in a few words, with links to named schemas.
-func (b *Builder) typeOf(schema *huma.Schema) template.HTML {
+func (b *builder) typeOf(schema *huma.Schema) template.HTML {
 	switch {
 	case schema == nil:
 		return ""
@@ -123,7 +123,7 @@ func (b *Builder) typeOf(schema *huma.Schema) template.HTML {
 	return template.HTML(template.HTMLEscapeString(text))
 }
 
-func (b *Builder) joinTypes(parts []*huma.Schema, separator template.HTML) template.HTML {
+func (b *builder) joinTypes(parts []*huma.Schema, separator template.HTML) template.HTML {
 	var out template.HTML
 	for i, s := range parts {
 		if i > 0 {
@@ -160,7 +160,7 @@ type property struct {
 }
 
 // properties returns the properties of a schema, sorted by name.
-func (b *Builder) properties(s *huma.Schema) []property {
+func (b *builder) properties(s *huma.Schema) []property {
 	out := make([]property, 0, len(s.Properties))
 	for name, p := range s.Properties {
 		out = append(out, property{Name: name, Required: slices.Contains(s.Required, name), Schema: p})
@@ -184,7 +184,7 @@ func statusesOf(op *huma.Operation) []status {
 	for code, response := range op.Responses {
 		entry := status{Code: code, Response: response}
 		for media, content := range response.Content {
-			if media != sse.ContentType { // a live query has the same schema
+			if media != api.EventsContentType { // a live query has the same schema
 				entry.Media, entry.Schema = media, content.Schema
 			}
 		}
@@ -197,7 +197,7 @@ func statusesOf(op *huma.Operation) []status {
 }
 
 // curl returns a command line to try the operation with.
-func (b *Builder) curl(op *huma.Operation) string {
+func (b *builder) curl(op *huma.Operation) string {
 	path := strings.NewReplacer("{id}", "ID", "{commandId}", "COMMAND_ID").Replace(op.Path)
 	needsToken := len(op.Security) > 0 && len(op.Security[0]) > 0 // see markPublic
 	if needsToken {
@@ -239,13 +239,13 @@ func (b *Builder) curl(op *huma.Operation) string {
 }
 
 // exampleValue returns an example of a whole body with the given schema.
-func (b *Builder) exampleValue(schema *huma.Schema) any {
+func (b *builder) exampleValue(schema *huma.Schema) any {
 	return b.example(schema, "" /* name */, 0 /* depth */)
 }
 
 // example returns the schema's own example, or else invents a value that fits the schema. name is the property that
 // the value is for. depth limits the recursion, because a schema can contain itself.
-func (b *Builder) example(schema *huma.Schema, name string, depth int) any {
+func (b *builder) example(schema *huma.Schema, name string, depth int) any {
 	const maxDepth = 5
 	if schema != nil && schema.Ref != "" {
 		schema = b.registry.SchemaFromRef(schema.Ref)

@@ -3,6 +3,8 @@ package httpserver
 import (
 	"fmt"
 	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // Limits for the URL and the header of a request, in bytes. The server reads more than it accepts, because net/http
@@ -26,14 +28,14 @@ func limitHead(next http.Handler) http.Handler {
 			headerSize += fieldSize(name, values)
 		}
 
-		var problem *Problem
+		var problem *api.Problem
 		switch {
 		case len(r.RequestURI) > maxURL:
-			problem = Malformed(fmt.Sprintf(
+			problem = api.NewProblem(api.CodeMalformed, fmt.Sprintf(
 				"The URL has %d bytes; at most %d are allowed. A filter takes at most 100 values.",
 				len(r.RequestURI), maxURL))
 		case headerSize > maxHeader:
-			problem = Malformed(fmt.Sprintf(
+			problem = api.NewProblem(api.CodeMalformed, fmt.Sprintf(
 				"The header has %d bytes; at most %d are allowed. Its largest field is %.64s.",
 				headerSize, maxHeader, largestField(r.Header)))
 			problem.Status = http.StatusRequestHeaderFieldsTooLarge
@@ -43,7 +45,7 @@ func limitHead(next http.Handler) http.Handler {
 		}
 
 		w.Header().Set("Connection", "close")
-		problem.Write(w, r, TraceOf(r.Header).TraceID)
+		problem.Write(w, r, api.TraceOf(r.Header).TraceID)
 	})
 }
 

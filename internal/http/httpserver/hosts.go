@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // Hosts are the names under which a server may be requested. The zero value accepts all names.
@@ -38,9 +39,9 @@ func (h Hosts) Protect(next http.Handler) http.Handler {
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !h.accepts(r.Host) {
-			problem := NewProblem(http.StatusMisdirectedRequest, "unknown_host", "Unknown host",
+			problem := api.CustomProblem(http.StatusMisdirectedRequest, "unknown_host", "Unknown host",
 				"The name in the Host header is not in this server's setting http.hosts.")
-			problem.Write(w, r, TraceOf(r.Header).TraceID)
+			problem.Write(w, r, api.TraceOf(r.Header).TraceID)
 			return
 		}
 

@@ -7,6 +7,7 @@ import (
 	"github.com/rs/cors"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // preflightMaxAge is how long a browser may cache the response to a preflight request, in seconds.
@@ -63,7 +64,7 @@ func (o *Origins) Protect(next http.Handler, isPublic func(*http.Request) bool) 
 		}
 
 		if err := o.Sites.Check(r); err != nil {
-			CrossOrigin().Write(w, r, TraceOf(r.Header).TraceID)
+			api.CrossOrigin().Write(w, r, api.TraceOf(r.Header).TraceID)
 			return
 		}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // Trust is middleware for a backend behind a gateway on another host. It accepts two values that the gateway has signed
@@ -21,10 +22,10 @@ func Trust(keys *signature.Keyring, log *slog.Logger, next http.Handler) http.Ha
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, source, err := verifySignedHeaders(keys, r)
 		if err != nil {
-			traceCtx := TraceOf(r.Header)
+			traceCtx := api.TraceOf(r.Header)
 			log.Warn("a request names its principal or source without a valid signature",
 				"error", err, "traceId", traceCtx.TraceID)
-			Unauthenticated(nil).Write(w, r, traceCtx.TraceID)
+			api.Unauthenticated(nil).Write(w, r, traceCtx.TraceID)
 			return
 		}
 

@@ -17,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/base/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 )
 
@@ -30,7 +29,7 @@ const maxRunning = 256
 type Config struct {
 	Routes []Route
 	// Context returns the context for a handler. ctx already contains the principal that the route acts as.
-	Context func(ctx context.Context, traced httpserver.Trace) context.Context
+	Context func(ctx context.Context, traced api.Trace) context.Context
 	// Observe is called after each request that was authenticated, or is public. It must not block.
 	Observe func(pattern string, status int, took time.Duration)
 }

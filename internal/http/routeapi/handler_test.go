@@ -21,7 +21,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -30,7 +29,7 @@ import (
 func newHandler(handle func(http.ResponseWriter, *http.Request) error) *routeapi.Handler {
 	route := routeapi.Route{Public: true, Timeout: time.Minute, MaxBody: 64 << 20, Handle: handle}
 	cfg := routeapi.Config{
-		Context: func(ctx context.Context, _ httpserver.Trace) context.Context { return ctx },
+		Context: func(ctx context.Context, _ api.Trace) context.Context { return ctx },
 		Observe: func(string, int, time.Duration) {},
 	}
 	return routeapi.New(route, cfg, slog.New(slog.DiscardHandler))

@@ -40,14 +40,14 @@ func overloaded(cause error, limited string) error {
 			"You or your tenant have too many "+limited+" to this route in progress.")
 	}
 
-	return problem.WithHeader("Retry-After", "1")
+	return problem.With("Retry-After", "1")
 }
 
 // problemOf returns the problem for an error of the application's handler, together with the cause for the log.
 func (h *Handler) problemOf(err error, traceID string) error {
 	err = usercode.RedactError(err) // the error may be logged, and a parser may have quoted the request
 	if chosen, ok := errors.AsType[*api.Problem](err); ok {
-		return &api.CausedProblem{Problem: chosen, Cause: err}
+		return chosen.Because(err)
 	}
 
 	problem := api.ProblemOf(err)
@@ -60,7 +60,7 @@ func (h *Handler) problemOf(err error, traceID string) error {
 		problem = api.NewProblem(api.CodeUnknownOutcome, "A command was sent, but there is no outcome yet.")
 	case problem.Code == api.CodeInternal && outage.Is(err):
 		problem = api.NewProblem(api.CodeUnavailable, readstore.Reason(err)+" Try again.").
-			WithHeader("Retry-After", "1")
+			With("Retry-After", "1")
 	case problem.Code == api.CodeUnavailable:
 		// The usual text promises that nothing was changed, but the handler may have sent other commands before.
 		problem.Detail = readstore.Reason(err) + " Try again."
@@ -76,7 +76,7 @@ func (h *Handler) problemOf(err error, traceID string) error {
 		err = fmt.Errorf("%w; %s", err, advice)
 	}
 
-	return &api.CausedProblem{Problem: problem, Cause: err}
+	return problem.Because(err)
 }
 
 // serviceAdvice returns the remedy if the route's service was denied, and otherwise "". Such a denial is a mistake of

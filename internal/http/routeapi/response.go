@@ -5,12 +5,12 @@ import (
 	"maps"
 	"net/http"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // bufferedResponse is the http.ResponseWriter of a custom handler. Nothing is sent until the handler has succeeded, so
 // an error, a panic or a timeout can always replace a partial response with a problem.
-type bufferedResponse struct{ httpserver.ResponseBuffer }
+type bufferedResponse struct{ api.ResponseBuffer }
 
 // WriteHeader ignores informational responses (1xx). Like net/http, it panics if the status is invalid.
 func (b *bufferedResponse) WriteHeader(status int) {

@@ -10,13 +10,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Response declares a successful response of a route.
-type Response struct {
-	Status int
-	// Body is the type of the JSON body.
-	Body reflect.Type
-}
-
 // MessageOf returns the descriptor of a generated protobuf message, or of a pointer to one. It returns nil for any
 // other type.
 func MessageOf(body reflect.Type) protoreflect.MessageDescriptor {

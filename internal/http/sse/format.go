@@ -3,53 +3,19 @@ package sse
 import (
 	"bytes"
 	"io"
-	"mime"
 	"net/http"
-	"strconv"
-	"strings"
-)
 
-// ContentType is the content type of a stream.
-const ContentType = "text/event-stream"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+)
 
 // Problem is the type of the event that explains why a stream ends. Its data is an RFC 9457 problem. The type is not
 // "error", which browsers dispatch for broken connections.
 const Problem = "problem"
 
-// Requested reports whether a request is for a stream. Such a request is a GET whose Accept header prefers ContentType
-// to JSON, because ContentType has a higher weight (q), or has the same weight and comes first.
-func Requested(r *http.Request) bool {
-	if r.Method != http.MethodGet {
-		return false
-	}
-
-	accept := strings.ToLower(strings.Join(r.Header["Accept"], ","))
-	if !strings.Contains(accept, ContentType) {
-		return false
-	}
-
-	best := ""
-	bestWeight := 0.0
-	for item := range strings.SplitSeq(accept, ",") {
-		typ, params, _ := mime.ParseMediaType(item) // an invalid item matches neither type
-		weight, err := strconv.ParseFloat(params["q"], 64)
-		if err != nil {
-			weight = 1
-		}
-
-		if (typ == ContentType || typ == "application/json") && weight > bestWeight {
-			best = typ
-			bestWeight = weight
-		}
-	}
-
-	return best == ContentType
-}
-
 // Begin writes the header of a stream.
 func Begin(w http.ResponseWriter) {
 	h := w.Header()
-	h.Set("Content-Type", ContentType)
+	h.Set("Content-Type", api.EventsContentType)
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // otherwise nginx keeps messages until its buffer is full
 	w.WriteHeader(http.StatusOK)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
@@ -24,7 +25,7 @@ func TestRequested(t *testing.T) {
 	for accept, want := range map[string]bool{
 		"":                                    false,
 		"*/*":                                 false,
-		ContentType:                           true,
+		api.EventsContentType:                 true,
 		"Text/Event-Stream; charset=utf-8":    true,
 		"*/*, text/event-stream":              true,
 		"text/event-stream;q=0":               false,
@@ -35,7 +36,7 @@ func TestRequested(t *testing.T) {
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.Header.Set("Accept", accept)
-		if Requested(r) != want {
+		if api.AcceptsEvents(r) != want {
 			t.Errorf("%q: want %v", accept, want)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
@@ -47,14 +48,14 @@ type stream struct {
 	// midMessage is set if the last write did not end a message.
 	midMessage bool
 	// rejection is the reason why the caller gets no more messages.
-	rejection *httpserver.Problem
+	rejection *api.Problem
 }
 
 // WriteHeader begins the stream if the response is a 200 with the content type of a stream. Any other response is
 // passed on unchanged.
 func (s *stream) WriteHeader(status int) {
 	beginsStream := !s.wroteHeader && status == http.StatusOK &&
-		strings.HasPrefix(s.Header().Get("Content-Type"), ContentType)
+		strings.HasPrefix(s.Header().Get("Content-Type"), api.EventsContentType)
 	s.wroteHeader = s.wroteHeader || status >= http.StatusOK
 	if !beginsStream {
 		s.ResponseWriter.WriteHeader(status)
@@ -160,9 +161,9 @@ func (s *stream) reauthenticate() error {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
 	case errors.Is(err, event.ErrUnavailable) || ctx.Err() != nil:
-		s.rejection = httpserver.Unavailable("The caller cannot be authenticated at present.")
+		s.rejection = api.Unavailable("The caller cannot be authenticated at present.")
 	case err != nil || !samePrincipal(current, s.request.Caller):
-		s.rejection = httpserver.Unauthenticated(nil)
+		s.rejection = api.Unauthenticated(nil)
 		s.rejection.Detail = "The token or the session has ended, or the caller's roles have changed."
 	default:
 		return nil

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 const (
@@ -31,7 +31,7 @@ type Config struct {
 	// caller is anonymous. The defaults are 5,000 and 32.
 	Max, PerCaller int
 	// Proxies are the trusted proxies in front of this process.
-	Proxies httpserver.Proxies
+	Proxies api.Proxies
 }
 
 // Streams manages the open streams of a process. It is safe for concurrent use.
@@ -90,7 +90,7 @@ func (s *Streams) Serve(
 	w http.ResponseWriter,
 	r Request,
 	handle func(context.Context, http.ResponseWriter),
-) *httpserver.Problem {
+) *api.Problem {
 	if outer, ok := r.Context().Value(streamKey{}).(*stream); ok { // a gateway in this process already serves it
 		if outer.request.Authenticate == nil { // the gateway's route is open, but the backend has a caller
 			outer.request.Caller = r.Caller
@@ -102,7 +102,7 @@ func (s *Streams) Serve(
 	}
 
 	if writer := withoutFlush(w); writer != nil {
-		return httpserver.InternalError().Because(fmt.Errorf(
+		return api.InternalError().Because(fmt.Errorf(
 			"a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", writer))
 	}
 
@@ -112,7 +112,7 @@ func (s *Streams) Serve(
 	defer current.cancel()
 	if r.Caller.Kind == principal.Anonymous {
 		current.isAnonymous = true
-		current.caller = httpserver.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
+		current.caller = api.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
 	}
 
 	current.server, _ = r.Context().Value(http.ServerContextKey).(*http.Server)
@@ -151,25 +151,26 @@ func withoutFlush(w http.ResponseWriter) http.ResponseWriter {
 }
 
 // add registers a stream. It returns a problem if a limit has been reached, or if the server is stopping.
-func (s *Streams) add(opened *stream) *httpserver.Problem {
+func (s *Streams) add(opened *stream) *api.Problem {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	closed, known := s.closed[opened.server]
 	switch {
 	case closed || s.closed[nil]:
-		return httpserver.Unavailable("This server is stopping.")
+		return api.Unavailable("This server is stopping.")
 	case s.byCaller[opened.caller] >= s.cfg.PerCaller:
-		return httpserver.RateLimited(fmt.Sprintf("You have %d live queries open, which is the limit; close one.",
-			s.cfg.PerCaller)).With("Retry-After", "5")
+		detail := fmt.Sprintf("You have %d live queries open, which is the limit; close one.", s.cfg.PerCaller)
+		return api.NewProblem(api.CodeRateLimited, detail).With("Retry-After", "5")
 	case len(s.open) >= s.cfg.Max:
-		return httpserver.Unavailable("This server has its maximum of live queries.").
+		return api.Unavailable("This server has its maximum of live queries.").
 			Because(fmt.Errorf("%d streams are open: see http.live_queries", len(s.open)))
 	case opened.tenant != "" && s.byTenant[opened.tenant] >= s.cfg.Max-len(s.open):
 		// A tenant may hold as many streams as there are free slots. That is half of what the others leave free.
-		return httpserver.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
+		return api.NewProblem(api.CodeRateLimited, "Your tenant has its maximum of live queries.").
+			With("Retry-After", "5")
 	case opened.isAnonymous && s.anonymous >= s.cfg.Max-len(s.open):
 		// Without this limit, callers with many addresses could leave no streams to the users who have logged in.
-		return httpserver.RateLimited("Callers without a login have their maximum of live queries.").
+		return api.NewProblem(api.CodeRateLimited, "Callers without a login have their maximum of live queries.").
 			With("Retry-After", "5")
 	case !known && opened.server != nil:
 		// This is the first stream of its server. Without the hook, Shutdown would wait forever for the streams.

@@ -294,3 +294,16 @@ func (l *List) fieldAt(fieldPath path) Field {
 
 	return field
 }
+
+// FacetNames returns the fields whose values can be counted. Times, floating-point numbers and money are excluded,
+// because their values rarely repeat.
+func (l *List) FacetNames() []string {
+	var names []string
+	for _, field := range l.Fields {
+		if field.Kind != Time && field.Kind != Float && field.Kind != Money {
+			names = append(names, field.Name)
+		}
+	}
+
+	return names
+}

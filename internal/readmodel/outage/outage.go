@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 )
 
 // outages are the errors that always mean that a server, or the connection to it, has failed.

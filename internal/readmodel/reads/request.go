@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
@@ -14,7 +15,7 @@ import (
 // Request contains the arguments that all queries have in common. The zero value is valid.
 type Request struct {
 	// Origin identifies the request in the audit log.
-	Origin Origin
+	Origin access.Origin
 	// After are the positions that the read model must reach before it is read.
 	After []event.Position
 	// Timeout limits the wait for these positions. The default is DefaultWait, and the maximum is MaxWait.
@@ -23,13 +24,6 @@ type Request struct {
 	Live LiveRun
 	// Observer is notified of how current the result is. It may be nil.
 	Observer Observer
-}
-
-// Origin identifies a request in the audit log.
-type Origin struct {
-	Method  string
-	Path    string
-	TraceID string
 }
 
 // Observer is notified of how current the result of a query is, even if the query then fails.
@@ -53,20 +47,3 @@ type Stream struct {
 	Type *aggregates.Type
 	ID   event.StreamID
 }
-
-// Permission is a kind of access to the streams of an aggregate type.
-type Permission string
-
-const (
-	// Read permits reading the current state.
-	Read Permission = "read"
-	// ReadHistory permits reading events, outcomes and earlier states.
-	ReadHistory Permission = "history"
-)
-
-// Action returns the name that policies use for the permission, such as "orders.read".
-func (p Permission) Action(typ *aggregates.Type) string { return typ.Plural + "." + string(p) }
-
-// TenantParam is the parameter of a public query that selects the tenant. It is not a header, because a browser's
-// EventSource cannot send headers.
-const TenantParam = "tenant"

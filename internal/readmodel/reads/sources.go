@@ -4,28 +4,9 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
-
-// Access evaluates the policies. *policy.Engine implements it.
-type Access interface {
-	// Possible reports whether a principal may send a command in at least one state. If not, the command need not be
-	// published.
-	Possible(p principal.Principal, command string) policy.Decision
-	// Command decides whether a principal may send a command to a stream in a given state.
-	Command(r *policy.Request) policy.Decision
-	// Scope returns which rows of a read model a principal may see. An example of a query is "orders.read", or
-	// "orders.history" for events and earlier states.
-	Scope(p principal.Principal, query string) policy.Scope
-	// PublicScope is Scope for a list or a custom query that is declared public.
-	PublicScope(p principal.Principal, query string) policy.Scope
-	// DeniedBy returns, for the audit log, the ID of the policy that denies rows of the query.
-	DeniedBy(p principal.Principal, query string) string
-	// PermitsAnonymous reports whether the anonymous principal may do anything beyond the public queries.
-	PermitsAnonymous() bool
-}
 
 // States reads the read model of a list. *readstore.States implements it.
 type States interface {
@@ -41,8 +22,6 @@ type States interface {
 	List(ctx context.Context, f readstore.StateFilter) (readstore.Found, error)
 	// StaleRows returns the rows that match a filter, and whose relations may be out of date.
 	StaleRows(ctx context.Context, f readstore.StateFilter) ([]readstore.StaleRow, error)
-	// Sorts returns the names by which List can sort.
-	Sorts() []string
 }
 
 // Searcher is the server with the search indexes.

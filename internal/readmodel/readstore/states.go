@@ -120,14 +120,10 @@ type States struct {
 // NewStates returns a States that reads through the pool.
 func NewStates(pool pg.DB, definition *listing.List) *States {
 	s := &States{
-		pool: pool,
-		list: definition,
-		from: " FROM " + pgx.Identifier{pool.Views(), definition.AllRowsView()}.Sanitize() + " AS listed ",
-		sortKeys: map[string]sortKey{
-			"id":              {column: "id"},
-			listing.CreatedAt: {column: "created_at", cast: "timestamptz"},
-			listing.UpdatedAt: {column: "updated_at", cast: "timestamptz"},
-		},
+		pool:     pool,
+		list:     definition,
+		from:     " FROM " + pgx.Identifier{pool.Views(), definition.AllRowsView()}.Sanitize() + " AS listed ",
+		sortKeys: sortKeysOf(definition),
 		// The names need no escaping, because they were validated when they were registered.
 		deadLettered: fmt.Sprintf(pool.SQL(DeadLetteredSQL), "'"+definition.Name()+"'",
 			streamKeySQL(definition.Type), "'"+definition.Type.Log()+"'"),
@@ -135,6 +131,15 @@ func NewStates(pool pg.DB, definition *listing.List) *States {
 	s.hasDeadLetters = pool.SQL("EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = '" + definition.Name() + "')")
 	s.otherSchema = fmt.Sprintf(pool.SQL(otherSchemaSQL), definition.Name(), definition.SchemaVersion())
 	s.prepareShortcuts()
+	return s
+}
+
+func sortKeysOf(definition *listing.List) map[string]sortKey {
+	keys := map[string]sortKey{
+		"id":              {column: "id"},
+		listing.CreatedAt: {column: "created_at", cast: "timestamptz"},
+		listing.UpdatedAt: {column: "updated_at", cast: "timestamptz"},
+	}
 	for _, field := range definition.Fields {
 		if !field.Repeated {
 			column, cast := field.SQL()
@@ -143,11 +148,11 @@ func NewStates(pool pg.DB, definition *listing.List) *States {
 				key.enum = &field
 			}
 
-			s.sortKeys[field.Name] = key
+			keys[field.Name] = key
 		}
 	}
 
-	return s
+	return keys
 }
 
 // streamKeySQL returns the event.StreamKey of a row, in SQL.
@@ -187,8 +192,8 @@ func (s *States) SearchModel() Model { return s.Model() }
 // SearchProgress returns the progress of the read model that serves searches.
 func (s *States) SearchProgress(w *Waiter) Progress { return w.Of(s.SearchModel()) }
 
-// Sorts returns the names that List can sort by.
-func (s *States) Sorts() []string { return slices.Sorted(maps.Keys(s.sortKeys)) }
+// Sorts returns the names by which the rows of a list can be sorted.
+func Sorts(list *listing.List) []string { return slices.Sorted(maps.Keys(sortKeysOf(list))) }
 
 // Get returns a stream's row, or event.ErrNotFound. It finds only the rows in the scope.
 func (s *States) Get(ctx context.Context, id event.StreamID, scope policy.Scope) (State, error) {

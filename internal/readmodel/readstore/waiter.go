@@ -16,8 +16,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 )
 
 // Channel is the Postgres notification channel on which the SQL sink reports that a checkpoint has moved.

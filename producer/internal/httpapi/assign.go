@@ -21,7 +21,7 @@ func (h *Handler) assign(ctx context.Context, sub *submission, unitField, unit s
 		return nil
 	}
 
-	scope := h.service.Scope(sub.aggregate.Caller(principal.FromContext(ctx)), sub.aggregate.Plural+".read")
+	scope := h.guard.Scope(sub.aggregate.Caller(principal.FromContext(ctx)), sub.aggregate.Plural+".read")
 	customer := func() string { return cmp.Or(sub.owner(), unit) }
 	units := api.UnitsOf(ctx, sub.aggregate, sub.command.Stream, scope.IsAll(), customer)
 	sub.command.Variant = h.cfg.Assigner.Assign(sub.aggregate.Name, units)

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/transport"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
 // parseAwait reads the Cqrs-Await header, which lists event types. The response is delayed until the command has caused
@@ -25,7 +25,7 @@ func (h *Handler) parseAwait(call *api.Call) (*transport.Until, error) {
 		return nil, nil
 	}
 
-	readable := h.service.ReadableAggregates(call.Request.Context())
+	readable := h.guard.ReadableAggregates(call.Request.Context())
 	for _, name := range events {
 		if _, err := aggregates.FindAppender(readable, name); err != nil {
 			return nil, api.Malformed("Cqrs-Await",
@@ -36,7 +36,7 @@ func (h *Handler) parseAwait(call *api.Call) (*transport.Until, error) {
 
 	until := &transport.Until{Events: events, Types: readable}
 	until.Visible = func(ctx context.Context, o wire.Outcome) bool {
-		return o.Kind != event.Accepted || h.service.CanSeeStreamOf(ctx, o, reads.Read)
+		return o.Kind != event.Accepted || h.service.CanSeeStreamOf(ctx, o, access.Read)
 	}
 	if h.service.HasHistory() {
 		until.History = h.service.Followed
@@ -55,9 +55,9 @@ func (h *Handler) addAwaited(
 	awaitedTypes []string,
 ) error {
 	state := api.Null
-	mayRead := h.service.CanSeeStreamOf(ctx, last, reads.Read)
+	mayRead := h.service.CanSeeStreamOf(ctx, last, access.Read)
 	if mayRead && sub.command.ReturnState {
-		state = h.stateOf(ctx, h.service.Aggregate(last.Aggregate), last)
+		state = h.stateOf(ctx, h.guard.Aggregate(last.Aggregate), last)
 	}
 
 	if last.Kind == event.Accepted {
@@ -92,5 +92,5 @@ func (h *Handler) eventData(ctx context.Context, outcome wire.Outcome, index int
 		return api.Null
 	}
 
-	return api.EventOf(h.service.Aggregate(outcome.Aggregate), stored).Data
+	return api.EventOf(h.guard.Aggregate(outcome.Aggregate), stored).Data
 }

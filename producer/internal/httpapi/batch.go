@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
@@ -41,10 +40,10 @@ type result struct {
 	omitsStates bool
 }
 
-// SendBatch is POST /v1/commands. The lines are published in order, without waiting for each other, and the response
+// sendBatch is POST /v1/commands. The lines are published in order, without waiting for each other, and the response
 // lists their results in the same order. A line that is no valid command gets a problem, and the others are still
 // published. When the states have reached Config.MaxBatchBody, only the last line of each stream has one.
-func (h *Handler) SendBatch(call *api.Call) error {
+func (h *Handler) sendBatch(call *api.Call) error {
 	for _, refused := range singleCommandHeaders {
 		if call.Request.Header.Get(refused.header) != "" {
 			return api.MalformedKey(refused.header,
@@ -261,7 +260,7 @@ func (h *Handler) readLine(
 		return submission{}, api.NewProblem(api.CodeMalformed, "The line cannot be read: "+jsonMessage(err)+".")
 	}
 
-	typ := h.service.Aggregate(input.Aggregate)
+	typ := h.guard.Aggregate(input.Aggregate)
 	if typ == nil {
 		return submission{}, api.NewProblem(api.CodeUnknownAggregate,
 			"There is no aggregate type "+reads.Quote(input.Aggregate)+"; there are "+
@@ -273,7 +272,7 @@ func (h *Handler) readLine(
 		return submission{}, unknownCommand(typ, input.Command)
 	}
 
-	if err := h.service.CheckCommand(ctx, call.Origin(), commandType.Type); err != nil {
+	if err := h.guard.CheckCommand(ctx, call.Origin(), commandType.Type); err != nil {
 		return submission{}, err
 	}
 
@@ -375,18 +374,4 @@ func (h *Handler) aggregateNames() []string {
 	}
 
 	return names
-}
-
-// AnonymousMaySend reports whether an anonymous caller may send any command. The route for batches uses it as
-// Route.Anonymous. This avoids reading a large body when every line would be denied.
-func (h *Handler) AnonymousMaySend() bool {
-	for _, typ := range h.cfg.Aggregates {
-		for _, command := range typ.Commands {
-			if command.Public && h.service.CanSend(principal.Principal{}, command.Type) {
-				return true
-			}
-		}
-	}
-
-	return false
 }

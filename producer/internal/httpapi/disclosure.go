@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -49,12 +50,12 @@ func (h *Handler) disclosedResponse(ctx context.Context, outcome wire.Outcome, s
 		return resp
 	}
 
-	if !h.service.HasPolicies() || resp.problem.Version == nil {
+	if !h.guard.HasPolicies() || resp.problem.Version == nil {
 		return resp
 	}
 
 	hasState := !bytes.Equal(state, api.Null)
-	if hasState || h.service.CanSeeStreamOf(ctx, outcome, reads.Read) {
+	if hasState || h.service.CanSeeStreamOf(ctx, outcome, access.Read) {
 		return resp
 	}
 
@@ -69,7 +70,7 @@ func (h *Handler) disclosedResponse(ctx context.Context, outcome wire.Outcome, s
 // disclosedRefs returns the events of an outcome, without the events in other streams that the caller may not read.
 func (h *Handler) disclosedRefs(ctx context.Context, outcome wire.Outcome) []api.EventRef {
 	inOtherStream := func(ref event.Ref) bool { return outcome.AddressOf(ref) != outcome.Address() }
-	if !h.service.HasPolicies() || !slices.ContainsFunc(outcome.Events, inOtherStream) {
+	if !h.guard.HasPolicies() || !slices.ContainsFunc(outcome.Events, inOtherStream) {
 		return refsOf(&outcome)
 	}
 
@@ -80,7 +81,7 @@ func (h *Handler) disclosedRefs(ctx context.Context, outcome wire.Outcome) []api
 	for _, ref := range outcome.Events {
 		address := outcome.AddressOf(ref)
 		if _, checked := readable[address]; !checked {
-			readable[address] = h.service.CanSeeStreamOf(ctx, outcome.ForStream(address), reads.Read)
+			readable[address] = h.service.CanSeeStreamOf(ctx, outcome.ForStream(address), access.Read)
 		}
 	}
 

@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
@@ -40,6 +39,7 @@ type Config struct {
 // Handler has one method for each operation. It is safe for concurrent use.
 type Handler struct {
 	cfg     Config
+	guard   *access.Guard
 	service Reads
 	// bodyMemory limits the memory of large request bodies, in bytes.
 	bodyMemory *share.Pool
@@ -48,29 +48,22 @@ type Handler struct {
 	subjects      subjectLimiter
 }
 
-// New returns a Handler that uses the service for permissions and reads.
-func New(cfg Config, service Reads) *Handler {
+// New returns a Handler.
+func New(cfg Config, guard *access.Guard, service Reads) *Handler {
 	return &Handler{
 		cfg:           cfg,
+		guard:         guard,
 		service:       service,
 		bodyMemory:    share.NewPool(api.LargeBodies * cfg.MaxBatchBody),
 		decodedMemory: share.NewPool(decodingMemory),
 	}
 }
 
-// Reads is all that the handlers need of the read side: the permissions of callers, the recorded outcomes, and the
-// progress of the read models. The query service implements it, and documents the methods.
+// Reads is all that the handlers need of the read side: the states on which permissions depend, the recorded
+// outcomes, and the progress of the read models. The query service implements and documents it.
 type Reads interface {
-	Aggregate(name string) *aggregates.Type
-
-	// What a caller may do and see.
-	HasPolicies() bool
-	Scope(caller principal.Principal, action string) policy.Scope
-	CanSend(caller principal.Principal, command string) bool
-	CheckCommand(ctx context.Context, origin reads.Origin, command string) error
-	ReadableAggregates(ctx context.Context) []*aggregates.Type
-	CanReadInEveryState(ctx context.Context, stream event.Address) bool
-	CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, permission reads.Permission) bool
+	// The permissions that depend on a state.
+	CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, permission access.Permission) bool
 	CanSeeHistory(ctx context.Context, stream reads.Stream) (bool, error)
 
 	// What the history knows about commands.

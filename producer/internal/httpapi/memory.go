@@ -48,12 +48,8 @@ func acquire(call *api.Call, pool *share.Pool, size int64) (release func(), err 
 	ctx, cancel := context.WithTimeout(call.Request.Context(), memoryWait)
 	defer cancel()
 	if release, err = pool.Acquire(ctx, call.Holder(), size); err != nil {
-		problem := api.NewProblem(api.CodeUnavailable,
-			"Too many large requests are in progress; nothing was done.")
-		return nil, &api.CausedProblem{
-			Problem: problem.WithHeader("Retry-After", "1"),
-			Cause:   fmt.Errorf("memory for %d bytes: %w", size, err),
-		}
+		problem := api.Unavailable("Too many large requests are in progress; nothing was done.")
+		return nil, problem.Because(fmt.Errorf("memory for %d bytes: %w", size, err))
 	}
 
 	return release, nil

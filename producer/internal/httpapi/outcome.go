@@ -79,7 +79,7 @@ func (h *Handler) otherStreams(ctx context.Context, outcome wire.Outcome) (out [
 	ctx, cancel := context.WithTimeout(ctx, reads.LookupTimeout)
 	defer cancel()
 	for _, stream := range outcome.Streams {
-		typ := h.service.Aggregate(stream.Aggregate)
+		typ := h.guard.Aggregate(stream.Aggregate)
 		if typ == nil {
 			continue
 		}
@@ -138,9 +138,9 @@ func kindNames() (names []string) {
 	return names
 }
 
-// ListOutcomes is GET /v1/{aggregates}/{id}/commands: the commands that were sent to the stream, accepted or not.
+// listOutcomes is GET /v1/{aggregates}/{id}/commands: the commands that were sent to the stream, accepted or not.
 // Commands that the caller may not see are omitted.
-func (h *Handler) ListOutcomes(call *api.Call) error {
+func (h *Handler) listOutcomes(call *api.Call) error {
 	limit := call.Params.Limit()
 	// The cursor is an offset in the commands topic. The page contains the commands before that offset.
 	before := int64(math.MaxInt64)
@@ -204,8 +204,8 @@ func attemptOf(outcome wire.Outcome, events []api.EventRef) api.Attempt {
 	return out
 }
 
-// OutcomeParams are the query parameters of ListOutcomes.
-var OutcomeParams = []api.QueryParam{
+// outcomeParams are the query parameters of ListOutcomes.
+var outcomeParams = []api.Param{
 	api.ChoiceParam("outcome",
 		"Only commands with this outcome. The value refused selects all outcomes except accepted.",
 		append(kindNames(), anyRefused)...),
@@ -213,9 +213,9 @@ var OutcomeParams = []api.QueryParam{
 	api.CursorParam,
 }
 
-// GetOutcome is GET /v1/{aggregates}/{id}/commands/{commandId}: the response that the command received, or would have
+// getOutcome is GET /v1/{aggregates}/{id}/commands/{commandId}: the response that the command received, or would have
 // received if its sender had waited for it.
-func (h *Handler) GetOutcome(call *api.Call) error {
+func (h *Handler) getOutcome(call *api.Call) error {
 	commandID := call.Vars["commandId"]
 	if wire.CheckCommandID(commandID) != nil {
 		return api.Malformed("commandId", "it must be 1 to 64 printable ASCII characters")

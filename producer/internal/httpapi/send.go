@@ -19,7 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/transport"
@@ -40,9 +39,9 @@ type submission struct {
 	hasKey bool
 }
 
-// Send is POST /v1/{aggregates}/{id}/{command}. It publishes one command and responds with its outcome. With
+// send is POST /v1/{aggregates}/{id}/{command}. It publishes one command and responds with its outcome. With
 // "Prefer: respond-async", it may respond before there is an outcome.
-func (h *Handler) Send(call *api.Call) error {
+func (h *Handler) send(call *api.Call) error {
 	prefer, err := api.ParsePreferences(call.Request.Header)
 	if err != nil {
 		return err
@@ -138,7 +137,7 @@ func (h *Handler) publishOnly(c *api.Call, s submission) error {
 // writePending responds with 202 and the location of the future outcome. offset is that of the command's record.
 func (h *Handler) writePending(c *api.Call, s submission, offset int64) error {
 	location := commandPath(s.aggregate.Plural, s.command.Stream, s.command.ID)
-	if httpserver.MayBeRetry(c.Request) { // The ID alone could lead to a different command that has used the key.
+	if api.MayBeRetry(c.Request) { // The ID alone could lead to a different command that has used the key.
 		location += "?offset=" + strconv.FormatInt(offset, 10)
 	}
 
@@ -157,7 +156,7 @@ func (h *Handler) buildResponse(ctx context.Context, sub submission, outcome wir
 
 	if !sub.command.AllStates {
 		outcome = outcome.WithoutOtherStates(func(stream event.Address) bool {
-			return h.service.CanReadInEveryState(ctx, stream)
+			return h.guard.CanReadInEveryState(ctx, stream)
 		})
 	}
 
@@ -250,7 +249,7 @@ func (h *Handler) readCommand(call *api.Call, prefer api.Preferences) (submissio
 		return submission{}, unknownCommand(typ, call.Vars["command"])
 	}
 
-	if err := h.service.CheckCommand(call.Request.Context(), call.Origin(), commandType.Type); err != nil {
+	if err := h.guard.CheckCommand(call.Request.Context(), call.Origin(), commandType.Type); err != nil {
 		return submission{}, err
 	}
 
@@ -440,8 +439,8 @@ func (h *Handler) readBody(call *api.Call, limit int64, mediaTypes ...string) ([
 	data, err := io.ReadAll(http.MaxBytesReader(call.Conn, call.Request.Body, limit))
 	if err != nil {
 		// A gateway in this process counts the lines of batches, and fails the read if they exceed the rate limit.
-		if rejection, ok := errors.AsType[*httpserver.Problem](err); ok {
-			return nil, api.NewProblem(rejection.Code, rejection.Detail).WithHeader("Retry-After", "1")
+		if rejection, ok := errors.AsType[*api.Problem](err); ok {
+			return nil, api.NewProblem(rejection.Code, rejection.Detail).With("Retry-After", "1")
 		}
 
 		if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
@@ -470,12 +469,12 @@ func checkMediaType(header http.Header, allowed []string) error {
 	if err != nil || !slices.Contains(allowed, mediaType) {
 		return api.NewProblem(api.CodeMediaType,
 			"The body's content type is "+reads.Quote(given)+"; it must be "+allowed[0]+".").
-			WithHeader("Accept", allowed[0])
+			With("Accept", allowed[0])
 	}
 
 	if charset := params["charset"]; charset != "" && !strings.EqualFold(charset, "utf-8") {
 		detail := "The body's charset is " + reads.Quote(charset) + "; it must be utf-8."
-		return api.NewProblem(api.CodeMediaType, detail).WithHeader("Accept", allowed[0])
+		return api.NewProblem(api.CodeMediaType, detail).With("Accept", allowed[0])
 	}
 
 	return nil
@@ -508,20 +507,20 @@ func commandProblem(id string, err error) error {
 	case isOverloaded:
 		problem = api.NewProblem(api.CodeUnavailable,
 			"The server is overloaded, so the command was not published. Send it again later, or with "+
-				"Prefer: respond-async.").WithHeader("Retry-After", retryAfter(overload))
+				"Prefer: respond-async.").With("Retry-After", retryAfter(overload))
 	case errors.Is(err, event.ErrOutcomeUnknown):
 		problem = api.NewProblem(api.CodeUnknownOutcome,
 			"The command was sent, but there is no outcome yet. Send it again with its commandId as the "+
 				"Idempotency-Key.")
 	case api.IsUnavailable(err):
 		problem = api.NewProblem(api.CodeUnavailable, "The command was not published. Send it again.").
-			WithHeader("Retry-After", "1")
+			With("Retry-After", "1")
 	default:
 		return err
 	}
 
 	problem.CommandID = id
-	return &api.CausedProblem{Problem: problem, Cause: err}
+	return problem.Because(err)
 }
 
 // retryAfter returns the seconds after which the backlog would be short enough, unless it grows again.

@@ -76,5 +76,5 @@ func (h *Handler) limitSubjects(call *api.Call, command proto.Message) error {
 
 	const detail = "You have sent the personal data of too many subjects in a short time; nothing was done."
 	seconds := int(math.Ceil(wait.Seconds()))
-	return api.NewProblem(api.CodeRateLimited, detail).WithHeader("Retry-After", strconv.Itoa(seconds))
+	return api.NewProblem(api.CodeRateLimited, detail).With("Retry-After", strconv.Itoa(seconds))
 }

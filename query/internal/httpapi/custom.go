@@ -5,14 +5,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
 
-// RunCustomQuery responds with the result of a custom query.
-func (h *Handler) RunCustomQuery(call *api.Call, custom service.CustomQuery) error {
+// runCustomQuery responds with the result of a custom query.
+func (h *Handler) runCustomQuery(call *api.Call, custom service.CustomQuery) error {
 	req, err := api.QueryRequest(call)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (h *Handler) RunCustomQuery(call *api.Call, custom service.CustomQuery) err
 // because the query's author has written that text for callers.
 func customQueryError(err error) error {
 	// api.ProblemOf has more specific problems for these errors.
-	_, isFromService := errors.AsType[*reads.ArgumentError](err)
+	_, isFromService := errors.AsType[*readoptions.ArgumentError](err)
 	_, isFromServer := errors.AsType[*readoptions.Failure](err)
 	if isFromService || isFromServer || errors.Is(err, event.ErrNoTenant) {
 		return err

@@ -8,8 +8,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
@@ -90,7 +90,7 @@ func (f filterParam) condition(field listing.Field, values []string) (readstore.
 }
 
 // describe returns the parameter as the route accepts it and as the OpenAPI document describes it.
-func (f filterParam) describe(field listing.Field) api.QueryParam {
+func (f filterParam) describe(field listing.Field) api.Param {
 	var comparison string
 	switch {
 	case f.negated:

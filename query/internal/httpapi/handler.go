@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
@@ -16,26 +18,28 @@ type Config struct {
 	Now          func() time.Time
 	Authenticate api.Authenticate
 	Streams      *sse.Streams
+	Composites   []compose.Route
 	Reactions    func(e *event.Envelope) []string
 	Assigner     api.Assigner
 	// SignsCommands is true if the process has keys.
 	SignsCommands bool
-	// Server routes the requests. A live query uses it to parse its request again, and to report problems.
+	// Server routes the requests. Live queries and composite routes pass requests to it.
 	Server *api.Server
 }
 
 // Handler has one method for each operation. It is safe for concurrent use.
 type Handler struct {
 	cfg     Config
+	guard   *access.Guard
 	service *service.Service
 	trials  trials
 }
 
-// New returns a Handler that uses the service for permissions and reads.
-func New(cfg Config, service *service.Service) *Handler {
+// New returns a Handler.
+func New(cfg Config, guard *access.Guard, service *service.Service) *Handler {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
 
-	return &Handler{cfg: cfg, service: service}
+	return &Handler{cfg: cfg, guard: guard, service: service}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
-// ListEvents is GET /v1/{aggregates}/{id}/events.
-func (h *Handler) ListEvents(call *api.Call) error {
+// listEvents is GET /v1/{aggregates}/{id}/events.
+func (h *Handler) listEvents(call *api.Call) error {
 	params := call.Params
 	after := params.Version("after", 0)
 	limit := params.Limit()
@@ -62,8 +62,8 @@ func (h *Handler) ListEvents(call *api.Call) error {
 	return call.WriteTagged("", list)
 }
 
-// GetState is GET /v1/{aggregates}/{id}/state.
-func (h *Handler) GetState(call *api.Call) error {
+// getState is GET /v1/{aggregates}/{id}/state.
+func (h *Handler) getState(call *api.Call) error {
 	at := readstore.At{
 		Version:     call.Params.Version("version", 1),
 		RecordedAt:  call.Params.Until("recordedAt"),
@@ -109,7 +109,7 @@ func renderOmitted(omitted *aggregates.Omitted) *api.OmittedVersions {
 // hideTarget removes the target of a transaction (the stream that it was sent to) from a rendered event, unless the
 // caller may see that stream.
 func (h *Handler) hideTarget(ctx context.Context, rendered *api.Event, envelope *event.Envelope) {
-	if rendered.Transaction != nil && !h.service.CanSeeTarget(ctx, envelope) {
+	if rendered.Transaction != nil && !h.guard.CanSeeTarget(ctx, envelope) {
 		rendered.Transaction = &api.Transaction{Type: envelope.Transaction.Type}
 	}
 }

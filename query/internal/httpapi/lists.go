@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
 
-// GetRow is GET /v1/{aggregates}/{id}.
-func (h *Handler) GetRow(call *api.Call, list service.List) error {
+// getRow is GET /v1/{aggregates}/{id}.
+func (h *Handler) getRow(call *api.Call, list service.List) error {
 	req, err := api.QueryRequest(call)
 	if err != nil {
 		return err
@@ -23,8 +23,8 @@ func (h *Handler) GetRow(call *api.Call, list service.List) error {
 	return call.WriteEncoded(api.VersionTag(row.Version), append(appendItem(nil, list, row), '\n'))
 }
 
-// ListRows is GET /v1/{aggregates}.
-func (h *Handler) ListRows(call *api.Call, list service.List) error {
+// listRows is GET /v1/{aggregates}.
+func (h *Handler) listRows(call *api.Call, list service.List) error {
 	listQuery := reads.ListQuery{
 		Where:  readConditions(list, call.Params),
 		Sort:   call.Params.Text("sort"),

@@ -13,7 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
@@ -39,14 +38,12 @@ const (
 
 // liveQuery is a query whose client stays connected to receive new results as server-sent events.
 type liveQuery struct {
-	handler  *Handler
-	request  *api.Call
-	route    *api.Route
-	segments []string
-	w        http.ResponseWriter
+	handler *Handler
+	request *api.Call
+	w       http.ResponseWriter
 	// model is the read model that the query reads. WaitForTurn sets it.
 	model readstore.Model
-	// stream is nil unless the result depends on only one stream. OfOneStream sets it.
+	// stream is nil unless the result depends on only one stream. ofOneStream sets it.
 	stream *readstore.StreamWatch
 	// endTurn releases the run's turn (see service.Turns). It is nil unless the current run holds a turn.
 	endTurn func()
@@ -56,34 +53,28 @@ type liveQuery struct {
 	lastWrite time.Time
 }
 
-// OfOneStream marks a handler whose result depends on only the stream in its path, as a watcher sees that stream.
-func OfOneStream(
-	watcherOf func(*api.Call) *readstore.StreamWatcher, handle func(*api.Call) error,
-) func(*api.Call) error {
-	return func(call *api.Call) error {
-		err := handle(call)
-		if live, isLive := call.Live.(*liveQuery); isLive && err == nil && live.stream == nil {
-			live.stream, err = watcherOf(call).Watch(call.Request.Context(), call.Stream)
-		}
-
-		return err
+// ofOneStream marks a handler whose result depends on only the stream in its path, as a watcher sees that stream.
+func ofOneStream(call *api.Call, watcher *readstore.StreamWatcher, handle func(*api.Call) error) error {
+	err := handle(call)
+	if live, isLive := call.Live.(*liveQuery); isLive && err == nil && live.stream == nil {
+		live.stream, err = watcher.Watch(call.Request.Context(), call.Stream)
 	}
+
+	return err
 }
 
-// EventWatcher returns the watcher for the events of the aggregate type in a call's path.
-func (h *Handler) EventWatcher(call *api.Call) *readstore.StreamWatcher {
-	return h.service.EventWatcher(call.Aggregate.Name)
+// ofEvents applies ofOneStream to a method whose result depends on the events of the stream in the path.
+func ofEvents(method func(*Handler, *api.Call) error) func(*Handler, *api.Call) error {
+	return func(h *Handler, call *api.Call) error {
+		watcher := h.service.EventWatcher(call.Aggregate.Name)
+		return ofOneStream(call, watcher, func(call *api.Call) error { return method(h, call) })
+	}
 }
 
 // ServeLive responds with a stream of server-sent events. If the first run fails, the request fails. unauthenticated is
 // the request as it was before authentication.
-func (h *Handler) ServeLive(
-	call *api.Call,
-	liveRoute *api.Route,
-	segments []string,
-	unauthenticated *http.Request,
-) (err error) {
-	if !liveRoute.Live || !h.service.HasLiveQueries() {
+func (h *Handler) ServeLive(call *api.Call, endpoint *api.Endpoint, unauthenticated *http.Request) (err error) {
+	if !endpoint.Live || !h.service.HasLiveQueries() {
 		return api.NewProblem(api.CodeNotAcceptable,
 			"This cannot be a live query. Live queries are supported for lists, their items, states, a stream's "+
 				"events and commands, and custom queries.")
@@ -111,16 +102,16 @@ func (h *Handler) ServeLive(
 	}
 
 	rejection := h.cfg.Streams.Serve(call.Writer, streamRequest, func(ctx context.Context, w http.ResponseWriter) {
-		live := &liveQuery{handler: h, request: call, route: liveRoute, segments: segments, w: w}
+		live := &liveQuery{handler: h, request: call, w: w}
 		err = live.serve(ctx)
 	})
 	if rejection != nil {
 		problem := api.NewProblem(rejection.Code, rejection.Detail)
 		if problem.Code != api.CodeInternal {
-			problem = problem.WithHeader("Retry-After", "5")
+			problem = problem.With("Retry-After", "5")
 		}
 
-		return &api.CausedProblem{Problem: problem, Cause: rejection}
+		return problem.Because(rejection)
 	}
 
 	return err
@@ -166,7 +157,7 @@ func (q *liveQuery) serve(ctx context.Context) error {
 
 // rerun runs the query again. moved is closed when the result may be out of date. It is nil if the result may already
 // be out of date.
-func (q *liveQuery) rerun(ctx context.Context) (result *httpserver.ResponseBuffer, moved <-chan struct{}, err error) {
+func (q *liveQuery) rerun(ctx context.Context) (result *api.ResponseBuffer, moved <-chan struct{}, err error) {
 	if q.stream != nil {
 		moved = q.stream.Changed()
 		result, err = q.run(ctx)
@@ -192,14 +183,14 @@ func (q *liveQuery) rerun(ctx context.Context) (result *httpserver.ResponseBuffe
 }
 
 // run runs the ordinary query, with these values of Cqrs-After.
-func (q *liveQuery) run(ctx context.Context, after ...string) (*httpserver.ResponseBuffer, error) {
+func (q *liveQuery) run(ctx context.Context, after ...string) (*api.ResponseBuffer, error) {
 	defer func() {
 		if q.endTurn != nil {
 			q.endTurn()
 			q.endTurn = nil
 		}
 	}()
-	out := &httpserver.ResponseBuffer{}
+	out := &api.ResponseBuffer{}
 	call := *q.request
 	call.Writer = out
 	call.Live = q
@@ -207,12 +198,7 @@ func (q *liveQuery) run(ctx context.Context, after ...string) (*httpserver.Respo
 	// Keep only these headers. With If-None-Match, the handler could respond with 304 and no body.
 	call.Request.Header = http.Header{"Cqrs-After": after, "Prefer": call.Request.Header["Prefer"]}
 
-	// Parse the request again, because a custom query may modify its parameters.
-	if err := q.handler.cfg.Server.Bind(&call, q.route, q.segments); err != nil {
-		return nil, err
-	}
-
-	return out, q.route.Handle(&call)
+	return out, q.handler.cfg.Server.Repeat(&call)
 }
 
 // WaitForTurn is called when a run is about to read a model. The first run proceeds at once. Each later run waits

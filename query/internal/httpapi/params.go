@@ -5,7 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/query/internal/service"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
 // Arguments of api.NumberParam.
@@ -19,7 +19,7 @@ var orderParam = api.ChoiceParam("order", "Which events come first; oldest by de
 
 // The query parameters of ListRelated, ListEvents and GetState.
 var (
-	RelatedParams = []api.QueryParam{
+	relatedParams = []api.Param{
 		api.TextParam("correlation",
 			"A correlation ID, or the ID of any command. If a request has no correlation ID, the ID of its first "+
 				"command is used. Required.").AsRequired(),
@@ -27,7 +27,7 @@ var (
 		api.CursorParam,
 		orderParam,
 	}
-	EventParams = []api.QueryParam{
+	eventParams = []api.Param{
 		api.NumberParam("after", "Only events after this sequence.", 0, noMaximum, noDefault),
 		api.LimitParam,
 		api.TextParam("cursor",
@@ -35,7 +35,7 @@ var (
 				"with after."),
 		orderParam,
 	}
-	StateParams = []api.QueryParam{
+	stateParams = []api.Param{
 		api.NumberParam("version", "The state after this many events.", 1, noMaximum, noDefault),
 		api.TimeParam("recordedAt",
 			"The state as it was known at this time, or at the end of this day. It is built from the events that had "+
@@ -47,9 +47,9 @@ var (
 	}
 )
 
-// ListParams returns the query parameters of the list.
-func ListParams(list service.List) []api.QueryParam {
-	var out []api.QueryParam
+// listParams returns the query parameters of the list.
+func listParams(list *listing.List) []api.Param {
+	var out []api.Param
 	if len(list.SearchFields) > 0 {
 		var names []string
 		for _, field := range list.SearchFields {
@@ -69,7 +69,7 @@ func ListParams(list service.List) []api.QueryParam {
 	}
 
 	var sorts []string
-	for _, s := range list.States.Sorts() {
+	for _, s := range readstore.Sorts(list) {
 		sorts = append(sorts, s, "-"+s)
 	}
 

@@ -11,12 +11,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// Preview is GET /v1/{aggregates}/{id}/preview. It decides each command on the stream's state, and publishes nothing.
-func (h *Handler) Preview(call *api.Call) error {
+// preview is GET /v1/{aggregates}/{id}/preview. It decides each command on the stream's state, and publishes nothing.
+func (h *Handler) preview(call *api.Call) error {
 	req, err := api.QueryRequest(call)
 	if err != nil {
 		return err
@@ -37,7 +36,8 @@ func (h *Handler) Preview(call *api.Call) error {
 	variant := h.variantOf(call, snapshot, unit)
 	list := api.PreviewList{Items: []api.Preview{}}
 	for _, commandType := range call.Aggregate.Commands {
-		if !commandType.Public || !h.service.CanSendTo(caller, commandType, tenant, call.PathStream(), snapshot.State) {
+		stream := call.Aggregate.At(tenant, call.Stream)
+		if !commandType.Public || !h.guard.CanSendTo(caller, commandType, stream, snapshot.State) {
 			continue
 		}
 
@@ -102,7 +102,7 @@ func (h *Handler) predictRejection(
 		decided = decisionOf(typ.Decide(command, body, state))
 	}
 
-	if decided.erases && h.service.IsHeld(command.Tenant, reads.Stream{Type: typ, ID: command.Stream}, state) {
+	if decided.erases && h.guard.IsHeld(typ.At(command.Tenant, command.Stream), state) {
 		return &event.Rejection{Code: wire.CodeLegalHold, Message: "it would erase personal data that must be kept"}
 	}
 

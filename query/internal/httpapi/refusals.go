@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
-// RefusalParams are the parameters of ListRefusals.
-var RefusalParams = []api.QueryParam{
+// refusalParams are the parameters of ListRefusals.
+var refusalParams = []api.Param{
 	api.TextParam("sender", "Such as `service:billing`, `user:u-1`, `reactor:purchases` or `anonymous`."),
 	api.TextParam("code", "The code of the outcome, such as `permission_denied`."),
 	api.TextParam("aggregate", "The type of the stream."),
@@ -21,8 +21,8 @@ var RefusalParams = []api.QueryParam{
 	api.CursorParam,
 }
 
-// ListRefusals is GET /v1/refusals: the commands that were refused, of all streams.
-func (h *Handler) ListRefusals(call *api.Call) error {
+// listRefusals is GET /v1/refusals: the commands that were refused, of all streams.
+func (h *Handler) listRefusals(call *api.Call) error {
 	aggregate := call.Params.Text("aggregate")
 	filter := readstore.RefusalFilter{
 		Sender: call.Params.Text("sender"),

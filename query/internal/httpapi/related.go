@@ -6,8 +6,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
 
-// ListRelated is GET /v1/events: the events with one correlation ID, from all streams.
-func (h *Handler) ListRelated(call *api.Call) error {
+// listRelated is GET /v1/events: the events with one correlation ID, from all streams.
+func (h *Handler) listRelated(call *api.Call) error {
 	correlationID := call.Params.Text("correlation")
 	limit := call.Params.Limit()
 	cursor := call.Params.Text("cursor")
@@ -41,7 +41,7 @@ func (h *Handler) ListRelated(call *api.Call) error {
 
 	for i := range events.Items {
 		stored := &events.Items[i]
-		item := api.EventOf(h.service.Aggregate(stored.Aggregate), stored)
+		item := api.EventOf(h.guard.Aggregate(stored.Aggregate), stored)
 		h.hideTarget(ctx, &item, &stored.Envelope)
 		if h.cfg.Reactions != nil {
 			for _, commandID := range h.cfg.Reactions(&stored.Envelope) {

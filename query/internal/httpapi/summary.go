@@ -2,8 +2,8 @@ package httpapi
 
 import "github.com/cqrsflow/cqrsflow/internal/http/api"
 
-// GetSummary is GET /v1/events/summary: the totals and the latest events of all streams.
-func (h *Handler) GetSummary(call *api.Call) error {
+// getSummary is GET /v1/events/summary: the totals and the latest events of all streams.
+func (h *Handler) getSummary(call *api.Call) error {
 	req, err := api.QueryRequest(call)
 	if err != nil {
 		return err

@@ -30,7 +30,7 @@ func (h *Handler) variantOf(call *api.Call, stream aggregates.Snapshot, unit str
 		return ""
 	}
 
-	readsAll := h.service.Scope(caller, typ.Plural+".read").IsAll()
+	readsAll := h.guard.Scope(caller, typ.Plural+".read").IsAll()
 	units := api.UnitsOf(ctx, typ, call.Stream, readsAll, func() string { return unit })
 	assigned, _ := wire.ParseAssignment(assigner.Assign(typ.Name, units))
 	return assigned.Variant

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
@@ -67,7 +68,7 @@ func (s *Service) RunCustomQuery(
 	input := &query.Request{
 		Path:      args.Path,
 		Params:    url.Values{},
-		Principal: s.callerFor(ctx, custom.Action),
+		Principal: s.cfg.Guard.CallerFor(ctx, custom.Action),
 		Tenant:    principal.Tenant(ctx),
 	}
 	for _, name := range slices.Sorted(maps.Keys(args.Path)) {
@@ -158,7 +159,7 @@ func (q CustomQuery) checkParam(name, value string) error {
 // authorizeCustomQuery checks the caller's tenant and permission. It restricts the input to the rows that the caller
 // may see, and returns the scope of these rows.
 func (s *Service) authorizeCustomQuery(
-	ctx context.Context, origin reads.Origin, custom CustomQuery, input *query.Request,
+	ctx context.Context, origin access.Origin, custom CustomQuery, input *query.Request,
 ) (policy.Scope, error) {
 	if custom.Reads.Tenanted {
 		if _, err := aggregates.TenantOf(ctx, "the rows of "+custom.Reads.Name); err != nil {
@@ -166,7 +167,7 @@ func (s *Service) authorizeCustomQuery(
 		}
 	}
 
-	permitted, err := s.requireScopeOfQuery(ctx, origin, custom.Action, custom.Public)
+	permitted, err := s.cfg.Guard.RequireScopeOfQuery(ctx, origin, custom.Action, custom.Public)
 	if err != nil {
 		return policy.Scope{}, err
 	}
@@ -174,7 +175,7 @@ func (s *Service) authorizeCustomQuery(
 	scope := custom.Restrict(input, permitted)
 	if scope.IsNone() {
 		reason := fmt.Sprintf("the caller may see only some rows (%s), and the query lacks these Relations", permitted)
-		return policy.Scope{}, s.denyRead(ctx, origin, custom.Action, reason)
+		return policy.Scope{}, s.cfg.Guard.DenyRead(ctx, origin, custom.Action, reason)
 	}
 
 	return scope, nil

@@ -6,15 +6,14 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// invalidArgument returns a *reads.ArgumentError with a formatted message.
+// invalidArgument returns a *readoptions.ArgumentError with a formatted message.
 func invalidArgument(name, format string, args ...any) error {
-	return &reads.ArgumentError{Name: name, Message: fmt.Sprintf(format, args...)}
+	return &readoptions.ArgumentError{Name: name, Message: fmt.Sprintf(format, args...)}
 }
 
 // explainFailedRead is like readstore.Explain, for a read that has been admitted. A deadline then means that the query
@@ -34,9 +33,6 @@ func explainFailedRead(err error) error {
 	return &readoptions.Failure{Category: query.ErrTimeout, Detail: detail, Cause: err}
 }
 
-// Names of arguments that the HTTP API receives in headers. A reads.ArgumentError for such an argument contains the
-// name of the header.
-const (
-	argumentAfter  = "Cqrs-After"
-	argumentTenant = "Cqrs-Tenant"
-)
+// argumentAfter is the name of an argument that the HTTP API receives in a header. A readoptions.ArgumentError for it
+// contains the name of that header.
+const argumentAfter = "Cqrs-After"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
@@ -14,7 +14,7 @@ import (
 // maxTotalValues is the maximum number of values in all filters of a query.
 const maxTotalValues = 1000
 
-// Conditions validates filters and converts them to conditions. Its errors are of the type *reads.ArgumentError.
+// Conditions validates filters and converts them to conditions. Its errors are of the type *readoptions.ArgumentError.
 func (l List) Conditions(filters []readoptions.Filter) ([]readstore.Condition, error) {
 	var conditions []readstore.Condition
 	totalValues := 0

@@ -11,10 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -68,7 +69,10 @@ func (l *tracedList) run(ctx context.Context, filters []readoptions.Filter, q re
 	}
 
 	l.statements = nil
-	config := service.Config{Progress: map[string]readstore.Progress{l.list.Name(): &history{}}}
+	config := service.Config{
+		Guard:    access.NewGuard(access.Config{}),
+		Progress: map[string]readstore.Progress{l.list.Name(): &history{}},
+	}
 	_, err = service.New(config).Rows(ctx, reads.Request{}, list, q)
 	return l.statements, err
 }

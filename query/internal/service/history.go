@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -72,7 +73,7 @@ type History interface {
 // FindStream returns the Stream with an ID. It returns event.ErrConfig if the aggregate type cannot be queried, and
 // event.ErrInvalid if the ID is invalid.
 func (s *Service) FindStream(aggregate string, id event.StreamID) (reads.Stream, error) {
-	typ := s.Aggregate(aggregate)
+	typ := s.cfg.Guard.Aggregate(aggregate)
 	if typ == nil {
 		return reads.Stream{}, fmt.Errorf("%w: the application has no aggregate %s; add it with cqrsflow.Aggregate",
 			event.ErrConfig, aggregate)
@@ -89,7 +90,7 @@ func (s *Service) FindStream(aggregate string, id event.StreamID) (reads.Stream,
 func (s *Service) CurrentState(
 	ctx context.Context, req reads.Request, stream reads.Stream,
 ) (_ aggregates.Snapshot, err error) {
-	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(stream.Type))
+	scope, err := s.cfg.Guard.RequireScope(ctx, req.Origin, access.Read.Action(stream.Type))
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
@@ -246,7 +247,7 @@ type RelatedPage struct {
 // RelatedEvents returns a page of the events with a correlation ID. It covers only the aggregate types whose whole
 // history the caller may see.
 func (s *Service) RelatedEvents(ctx context.Context, req reads.Request, q RelatedQuery) (_ RelatedPage, err error) {
-	visible, err := s.visibleHistories(ctx, req.Origin)
+	visible, err := s.cfg.Guard.VisibleHistories(ctx, req.Origin)
 	if err != nil {
 		return RelatedPage{}, err
 	}
@@ -282,7 +283,7 @@ func (s *Service) RelatedEvents(ctx context.Context, req reads.Request, q Relate
 func (s *Service) historyModel(aggregateNames ...string) readstore.Model {
 	model := readstore.Model{Name: readstore.HistoryModel.Name}
 	for _, name := range aggregateNames {
-		model.Aggregates = append(model.Aggregates, s.Aggregate(name).Log())
+		model.Aggregates = append(model.Aggregates, s.cfg.Guard.Aggregate(name).Log())
 	}
 
 	return model
@@ -293,7 +294,7 @@ func (s *Service) historyModel(aggregateNames ...string) readstore.Model {
 func (s *Service) beginHistoryRead(
 	ctx context.Context, req reads.Request, stream reads.Stream,
 ) (context.Context, *ActiveRead, policy.Scope, error) {
-	scope, err := s.requireScope(ctx, req.Origin, reads.ReadHistory.Action(stream.Type))
+	scope, err := s.cfg.Guard.RequireScope(ctx, req.Origin, access.ReadHistory.Action(stream.Type))
 	if err != nil {
 		return nil, nil, scope, err
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
@@ -44,7 +45,7 @@ func (s *Service) FindList(aggregate string) (List, error) {
 func (s *Service) Row(
 	ctx context.Context, req reads.Request, list List, id event.StreamID,
 ) (_ readstore.State, err error) {
-	scope, err := s.requireScopeOfQuery(ctx, req.Origin, reads.Read.Action(list.Type), list.Public)
+	scope, err := s.cfg.Guard.RequireScopeOfQuery(ctx, req.Origin, access.Read.Action(list.Type), list.Public)
 	if err != nil {
 		return readstore.State{}, err
 	}
@@ -103,7 +104,7 @@ func (s *Service) Rows(
 		return reads.ListPage{}, err
 	}
 
-	scope, err := s.requireScopeOfQuery(ctx, req.Origin, reads.Read.Action(list.Type), list.Public)
+	scope, err := s.cfg.Guard.RequireScopeOfQuery(ctx, req.Origin, access.Read.Action(list.Type), list.Public)
 	if err != nil {
 		return reads.ListPage{}, err
 	}
@@ -192,19 +193,6 @@ func (l List) stateFilter(listQuery reads.ListQuery) (readstore.StateFilter, err
 	}
 
 	return filter, nil
-}
-
-// FacetNames returns the fields whose values can be counted. Times, floating-point numbers and money are excluded,
-// because their values rarely repeat.
-func (l List) FacetNames() []string {
-	var names []string
-	for _, field := range l.Fields {
-		if field.Kind != listing.Time && field.Kind != listing.Float && field.Kind != listing.Money {
-			names = append(names, field.Name)
-		}
-	}
-
-	return names
 }
 
 // field returns the field with a JSON name.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
@@ -75,7 +76,7 @@ func (s *Service) ReadOutcome(
 	attempt readstore.Attempt,
 	callback func(ctx context.Context, outcome wire.Outcome) error,
 ) (err error) {
-	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(stream.Type))
+	scope, err := s.cfg.Guard.RequireScope(ctx, req.Origin, access.Read.Action(stream.Type))
 	if err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func (s *Service) ReadOutcome(
 // caller matches no command.
 func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string {
 	caller := typ.Caller(principal.FromContext(ctx))
-	if s.Scope(caller, reads.ReadHistory.Action(typ)).IsAll() {
+	if s.cfg.Guard.Scope(caller, access.ReadHistory.Action(typ)).IsAll() {
 		return ""
 	}
 
@@ -166,13 +167,13 @@ func hasTransactionEvents(outcome wire.Outcome) bool {
 // CanSeeStreamOf reports whether the caller has a permission for the stream of an outcome. The state that has just
 // arrived with the outcome decides. Without such a state, the current state in the history decides. An error counts as
 // a denial.
-func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, permission reads.Permission) bool {
-	stream := reads.Stream{Type: s.Aggregate(outcome.Aggregate), ID: outcome.Stream}
+func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, permission access.Permission) bool {
+	stream := reads.Stream{Type: s.cfg.Guard.Aggregate(outcome.Aggregate), ID: outcome.Stream}
 	if stream.Type == nil {
 		return false
 	}
 
-	scope := s.scopeOf(ctx, stream.Type, permission)
+	scope := s.cfg.Guard.ScopeOf(ctx, stream.Type, permission)
 	if scope.ContainsInEveryState(stream.Type, stream.ID) {
 		return true
 	}
@@ -197,16 +198,6 @@ func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, perm
 	return isVisible
 }
 
-// CanReadInEveryState reports whether the caller may read a stream regardless of its state. It needs no query.
-func (s *Service) CanReadInEveryState(ctx context.Context, stream event.Address) bool {
-	if !s.HasPolicies() {
-		return true
-	}
-
-	typ := s.Aggregate(stream.Aggregate)
-	return typ != nil && s.scopeOf(ctx, typ, reads.Read).ContainsInEveryState(typ, stream.Stream)
-}
-
 // hasState reports whether a command was decided on the state of an existing stream, or has created the stream.
 func hasState(outcome wire.Outcome) bool {
 	isDecided := outcome.Kind != event.Invalid && outcome.Kind != event.Denied
@@ -222,7 +213,7 @@ func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outc
 		return nil, err
 	}
 
-	isVisible, err := s.scopeOf(ctx, typ, reads.Read).ContainsStream(typ, outcome.Stream, state)
+	isVisible, err := s.cfg.Guard.ScopeOf(ctx, typ, access.Read).ContainsStream(typ, outcome.Stream, state)
 	if !isVisible {
 		return nil, err
 	}
@@ -280,11 +271,11 @@ func (s *Service) lookUpState(
 // was repeated. The event is then read from the history. The result is nil without the permission, or if the history
 // does not contain the event within reads.LookupTimeout.
 func (s *Service) EventOfOutcome(ctx context.Context, outcome wire.Outcome, index int) *readstore.Event {
-	if !s.CanSeeStreamOf(ctx, outcome, reads.ReadHistory) {
+	if !s.CanSeeStreamOf(ctx, outcome, access.ReadHistory) {
 		return nil
 	}
 
-	typ := s.Aggregate(outcome.Aggregate)
+	typ := s.cfg.Guard.Aggregate(outcome.Aggregate)
 	if outcome.Bodies != nil {
 		stored := readstore.Event{Recorded: event.Recorded{Envelope: *outcome.Envelope(index)}}
 		stored.Body, stored.Err = typ.Codec.DecodeEvent(&stored.Envelope)
@@ -360,7 +351,7 @@ func (s *Service) RecordedState(
 	}
 
 	// The current relations decide, so a sender who has left them since does not get the state again.
-	scope := s.scopeOf(ctx, stream.Type, reads.Read)
+	scope := s.cfg.Guard.ScopeOf(ctx, stream.Type, access.Read)
 	isVisible, err := s.isInScope(ctx, stream, scope, 0)
 	if isUnreadable(err) {
 		return nil, nil

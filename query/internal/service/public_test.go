@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
@@ -46,6 +47,7 @@ func TestAPublicListDoesNotShowThePersonalDataOfOldRows(t *testing.T) {
 		"b-1": {State: &hotelv1.Booking{GuestId: "g-1", Contact: &hotelv1.Contact{Name: "Dora"}}},
 	}}
 	service := service.New(service.Config{
+		Guard:    access.NewGuard(access.Config{}),
 		History:  recorded,
 		Progress: map[string]readstore.Progress{definition.Name(): recorded},
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -17,7 +18,7 @@ func (s *Service) Refusals(
 ) (_ readstore.Refusals, err error) {
 	types := s.cfg.Aggregates
 	if aggregate != "" {
-		selected := s.Aggregate(aggregate)
+		selected := s.cfg.Guard.Aggregate(aggregate)
 		if selected == nil {
 			return readstore.Refusals{}, invalidArgument("aggregate", "there is no aggregate type %s",
 				reads.Quote(aggregate))
@@ -29,7 +30,7 @@ func (s *Service) Refusals(
 	filter.Tenant = principal.Tenant(ctx)
 	filter.AllTenants = filter.Tenant == "" && principal.FromContext(ctx).MayChooseTenant()
 	for _, typ := range types {
-		if !s.scopeOf(ctx, typ, reads.ReadHistory).IsAll() {
+		if !s.cfg.Guard.ScopeOf(ctx, typ, access.ReadHistory).IsAll() {
 			continue
 		}
 
@@ -44,7 +45,7 @@ func (s *Service) Refusals(
 	}
 
 	if len(filter.Aggregates) == 0 {
-		return readstore.Refusals{}, s.denyByPolicy(ctx, req.Origin, reads.ReadHistory.Action(types[0]))
+		return readstore.Refusals{}, s.cfg.Guard.DenyByPolicy(ctx, req.Origin, access.ReadHistory.Action(types[0]))
 	}
 
 	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(filter.Aggregates...))

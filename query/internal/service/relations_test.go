@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -113,7 +114,7 @@ func newFixture(t *testing.T, policies string, options ...decider.Option) *fixtu
 		t.Fatal(err)
 	}
 
-	access, err := policy.Parse(words, []policy.Source{{Name: "test.cedar", Text: []byte(policies)}})
+	set, err := policy.Parse(words, []policy.Source{{Name: "test.cedar", Text: []byte(policies)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,14 +126,16 @@ func newFixture(t *testing.T, policies string, options ...decider.Option) *fixtu
 		list:    service.List{List: side.List, States: side.States},
 		history: &history{states: map[event.StreamID]aggregates.Snapshot{}},
 	}
+	types := []*aggregates.Type{typ}
+	log := slog.New(slog.DiscardHandler)
 	f.config = service.Config{
-		Aggregates:  []*aggregates.Type{typ},
-		Access:      access,
+		Aggregates:  types,
+		Guard:       access.NewGuard(access.Config{Aggregates: types, Policies: set, Logger: log}),
 		History:     f.history,
 		DeadLetters: f.history,
 		Lists:       []service.List{f.list},
 		Progress:    map[string]readstore.Progress{side.List.Name(): f.history, readstore.HistoryModel.Name: f.history},
-		Logger:      slog.New(slog.DiscardHandler),
+		Logger:      log,
 	}
 	f.Service = service.New(f.config)
 	for id, state := range map[string]*samplev1.Sample{
@@ -229,7 +232,7 @@ func TestAForbiddenRelationHidesStreams(t *testing.T) {
 	f := newFixture(t, allButTestersRead)
 	readOutcome := func(id event.StreamID) error {
 		outcome := wire.Outcome{Aggregate: "lab-test", Stream: id, Kind: event.Accepted, Version: 1}
-		if !f.CanSeeStreamOf(f.ada, outcome, reads.Read) {
+		if !f.CanSeeStreamOf(f.ada, outcome, access.Read) {
 			return event.ErrNotFound
 		}
 
@@ -247,7 +250,7 @@ func TestAForbiddenRelationHidesStreams(t *testing.T) {
 	envelope := &event.Envelope{Aggregate: "lab-test", Stream: "a"}
 	envelope.Transaction.Aggregate = "lab-test"
 	envelope.Transaction.Stream = "b"
-	if f.CanSeeTarget(f.ada, envelope) {
+	if f.config.Guard.CanSeeTarget(f.ada, envelope) {
 		t.Error("an event names the forbidden subject of its transaction")
 	}
 }
@@ -495,7 +498,8 @@ func TestUnknownRelationsHideAStream(t *testing.T) {
 	}
 
 	state := f.history.states["d"].State
-	if f.CanSendTo(principal.FromContext(f.ada), f.list.Type.Commands[0], "", f.stream("d"), state) {
+	typ := f.list.Type
+	if f.config.Guard.CanSendTo(principal.FromContext(f.ada), typ.Commands[0], typ.At("", "d"), state) {
 		t.Error("a preview offers a command that the processor would deny")
 	}
 }

@@ -1,12 +1,15 @@
 package service
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
 // restriction says which rows the statements of a custom query must leave out. Its check finds the mistakes of the
@@ -76,4 +79,22 @@ func (r restriction) checkTable(table sqlTable) error {
 	}
 
 	return nil
+}
+
+// CanSeeHistory reports whether the caller may see the events and earlier states of a stream.
+func (s *Service) CanSeeHistory(ctx context.Context, stream reads.Stream) (bool, error) {
+	if isDeleted, err := s.isDeleted(ctx, stream); err != nil || isDeleted {
+		return false, err
+	}
+
+	return s.isInScope(ctx, stream, s.cfg.Guard.ScopeOf(ctx, stream.Type, access.ReadHistory), 0)
+}
+
+// isDeleted reports whether a stream has been deleted. It needs no query for an aggregate type that is not deletable.
+func (s *Service) isDeleted(ctx context.Context, stream reads.Stream) (bool, error) {
+	if !stream.Type.Deletable || s.cfg.History == nil {
+		return false, nil
+	}
+
+	return s.cfg.History.IsDeleted(ctx, stream.Type.Name, stream.ID)
 }

@@ -4,7 +4,7 @@
 // Every query takes the same steps:
 //
 //  1. Validate the arguments.
-//  2. Check the permissions of the principal in the context (permissions.go).
+//  2. Check the permissions of the principal in the context, with package access.
 //  3. Wait until the read model has reached the requested positions (wait.go).
 //  4. Wait until the caller and the tenant are within their shares of the connections (quota.go), or refuse the
 //     query if it would wait too long (overload.go).
@@ -21,6 +21,7 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
@@ -31,8 +32,8 @@ import (
 type Config struct {
 	// Aggregates are the types that can be queried.
 	Aggregates []*aggregates.Type
-	// Access evaluates the policies. If it is nil, everything is permitted.
-	Access reads.Access
+	// Guard checks the permissions of callers. It is required.
+	Guard *access.Guard
 	// Partitions returns the number of partitions of an aggregate type's topics. Positions in other partitions are
 	// rejected. If Partitions is nil, every partition is accepted.
 	Partitions func(aggregate string) int32
@@ -57,9 +58,9 @@ type Config struct {
 	// LiveRuns limits how many live queries run again concurrently, so that PostgreSQL connections remain for other
 	// requests. The minimum is 1.
 	LiveRuns int
-	// Guard detects that progress was lost during a query, as readstore.Waiter.Guard does. If it is nil, progress is
-	// assumed to be durable.
-	Guard func() (confirm func(context.Context) error)
+	// GuardProgress detects that progress was lost during a query, as readstore.Waiter.Guard does. If it is nil,
+	// progress is assumed to be durable.
+	GuardProgress func() (confirm func(context.Context) error)
 	// IsFilling is readstore.Waiter.IsFilling. If it is nil, all read models are assumed to be filled.
 	IsFilling func(readstore.Model) bool
 	// IsRefilling is readstore.Waiter.IsRefilling. It may be nil.
@@ -71,7 +72,7 @@ type Config struct {
 	Connections int
 	// HasLogin reports whether callers are authenticated. If so, all anonymous callers share one quota.
 	HasLogin bool
-	// Logger receives the audit log of denials. It is required.
+	// Logger is required.
 	Logger *slog.Logger
 }
 
@@ -83,8 +84,6 @@ type DeadLetters interface {
 // Service runs queries. It is safe for concurrent use.
 type Service struct {
 	cfg Config
-	// tenantActions contains the actions of policies that take place within a tenant.
-	tenantActions map[string]bool
 	// callerReads and tenantReads keep one caller or tenant from taking all connections to PostgreSQL.
 	callerReads *callerQuota
 	tenantReads *share.Pool
@@ -102,26 +101,14 @@ const callerShareDivisor = 4
 // New returns a Service.
 func New(cfg Config) *Service {
 	return &Service{
-		cfg:           cfg,
-		tenantActions: findTenantActions(cfg),
-		callerReads:   newCallerQuota(cfg.Connections / callerShareDivisor),
-		tenantReads:   share.NewPool(int64(cfg.Connections)),
-		callerQueues:  newQueues(cfg.Connections/callerShareDivisor, ownQueries),
-		tenantQueues:  newQueues(cfg.Connections/2, ownQueries),
-		modelQueues:   newQueues(cfg.Connections, allQueries),
-		turns:         NewTurns(cfg.LiveRuns),
+		cfg:          cfg,
+		callerReads:  newCallerQuota(cfg.Connections / callerShareDivisor),
+		tenantReads:  share.NewPool(int64(cfg.Connections)),
+		callerQueues: newQueues(cfg.Connections/callerShareDivisor, ownQueries),
+		tenantQueues: newQueues(cfg.Connections/2, ownQueries),
+		modelQueues:  newQueues(cfg.Connections, allQueries),
+		turns:        NewTurns(cfg.LiveRuns),
 	}
-}
-
-// Aggregate returns the aggregate type with a name, or nil if there is none.
-func (s *Service) Aggregate(name string) *aggregates.Type {
-	for _, typ := range s.cfg.Aggregates {
-		if typ.Name == name {
-			return typ
-		}
-	}
-
-	return nil
 }
 
 // HasHistory reports whether the events, outcomes and earlier states of streams can be read.

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -16,7 +17,7 @@ func (s *Service) Summary(ctx context.Context, req reads.Request) (_ readstore.S
 	var names []string
 	for _, typ := range s.cfg.Aggregates {
 		_, tenantErr := typ.Tenant(ctx)
-		if tenantErr == nil && s.scopeOf(ctx, typ, reads.ReadHistory).IsAll() {
+		if tenantErr == nil && s.cfg.Guard.ScopeOf(ctx, typ, access.ReadHistory).IsAll() {
 			types = append(types, typ)
 			names = append(names, typ.Name)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -114,8 +114,8 @@ func (s *Service) begin(
 	ctx context.Context, req reads.Request, model readstore.Model,
 ) (_ context.Context, _ *ActiveRead, lacking []event.Address, _ error) {
 	confirmPositions := func(context.Context) error { return nil }
-	if len(req.After) > 0 && s.cfg.Guard != nil {
-		confirmPositions = s.cfg.Guard()
+	if len(req.After) > 0 && s.cfg.GuardProgress != nil {
+		confirmPositions = s.cfg.GuardProgress()
 	}
 
 	ctx, release, err := s.admit(ctx, req, model)

@@ -14,7 +14,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
@@ -27,16 +27,20 @@ var OperatorPaths = []string{"/users", "/users/"}
 // must authenticate them.
 func (s *Service) Operator() http.Handler {
 	routes := []route{
-		{method: http.MethodGet, path: "/users", handle: s.listUsers},
-		{method: http.MethodPost, path: "/users", handle: s.createUser},
-		{method: http.MethodPost, path: "/users/import", handle: s.importUsers},
-		{method: http.MethodGet, path: "/users/{id}", handle: s.getUser},
-		{method: http.MethodPost, path: "/users/{id}/roles", handle: s.setRoles},
-		{method: http.MethodPost, path: "/users/{id}/lock", handle: s.lockUser},
-		{method: http.MethodPost, path: "/users/{id}/unlock", handle: s.unlockUser},
-		{method: http.MethodPost, path: "/users/{id}/forget", handle: s.forgetUser},
-		{method: http.MethodPost, path: "/users/{id}/reset-factor", handle: s.resetFactor},
+		{Method: http.MethodGet, Path: "/users", handle: (*Service).listUsers},
+		{Method: http.MethodPost, Path: "/users", handle: (*Service).createUser},
+		{Method: http.MethodPost, Path: "/users/import", handle: (*Service).importUsers},
+		{Method: http.MethodGet, Path: "/users/{id}", handle: (*Service).getUser},
+		{Method: http.MethodPost, Path: "/users/{id}/roles", handle: (*Service).setRoles},
+		{Method: http.MethodPost, Path: "/users/{id}/lock", handle: (*Service).lockUser},
+		{Method: http.MethodPost, Path: "/users/{id}/unlock", handle: (*Service).unlockUser},
+		{Method: http.MethodPost, Path: "/users/{id}/forget", handle: (*Service).forgetUser},
+		{Method: http.MethodPost, Path: "/users/{id}/reset-factor", handle: (*Service).resetFactor},
 	}
+	for i := range routes {
+		routes[i].Permission = api.Public
+	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.serveRoute(w, r, matchRoute(routes, r))
 	})
@@ -76,7 +80,7 @@ func (s *Service) listUsers(c *call) error {
 	query := c.r.URL.Query()
 	for name := range query {
 		if name != "limit" && name != "cursor" && name != "email" {
-			return httpserver.Malformed("The request has an unknown parameter.", event.FieldError{
+			return api.NewProblem(api.CodeMalformed, "The request has an unknown parameter.", event.FieldError{
 				Field:   name,
 				Message: "there is no such parameter; there are limit, cursor and email",
 			})
@@ -91,7 +95,7 @@ func (s *Service) listUsers(c *call) error {
 	if text := query.Get("limit"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 || n > maxPageSize {
-			return httpserver.Malformed("The limit is invalid.", event.FieldError{
+			return api.NewProblem(api.CodeMalformed, "The limit is invalid.", event.FieldError{
 				Field:   "limit",
 				Message: "must be from 1 to " + strconv.Itoa(maxPageSize),
 			})
@@ -102,7 +106,7 @@ func (s *Service) listUsers(c *call) error {
 
 	cursor := query.Get("cursor")
 	if cursor != "" && uuid.Validate(cursor) != nil {
-		return httpserver.Malformed("The cursor does not belong to this list.", event.FieldError{
+		return api.NewProblem(api.CodeMalformed, "The cursor does not belong to this list.", event.FieldError{
 			Field:   "cursor",
 			Message: "must be the cursor of the previous page",
 		})
@@ -132,7 +136,7 @@ func (s *Service) listUsers(c *call) error {
 func (s *Service) findUser(c *call, text string) error {
 	email, err := normaliseEmail(text)
 	if err != nil {
-		return httpserver.Malformed("The address is invalid.", invalidEmailField)
+		return api.NewProblem(api.CodeMalformed, "The address is invalid.", invalidEmailField)
 	}
 
 	acct, err := s.findAccount(c.ctx, email)
@@ -217,7 +221,7 @@ func (s *Service) createUser(c *call) error {
 		var existed bool
 		id, existed, err = s.CreateUser(ctx, registration)
 		if err == nil && existed {
-			return newProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed",
+			return api.CustomProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed",
 				"The address belongs to user "+id+".")
 		}
 
@@ -311,4 +315,4 @@ func adminError(err error) error {
 	return err
 }
 
-func userNotFound() *problem { return httpserver.NotFound("There is no such user.") }
+func userNotFound() *api.Problem { return api.NewProblem(api.CodeNotFound, "There is no such user.") }

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
@@ -33,7 +33,7 @@ type caller struct {
 func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, error) {
 	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") || len(r.Header.Values("Authorization")) != 1 {
-		return nil, httpserver.Unauthenticated(nil)
+		return nil, api.Unauthenticated(nil)
 	}
 
 	claims, err := s.cfg.Verifier.Verify(ctx, secret.Of(strings.TrimSpace(value)))
@@ -45,7 +45,7 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 			return nil, accountRequired()
 		}
 
-		return nil, httpserver.Unauthenticated(err)
+		return nil, api.Unauthenticated(err)
 	case err != nil:
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 	sender := &caller{User: claims.Subject, Session: claims.Session}
 	sender.user, sender.session, err = s.cfg.Accounts.Caller(ctx, sender.User, sender.Session)
 	if errors.Is(err, event.ErrNotFound) {
-		return nil, httpserver.Unauthenticated(nil)
+		return nil, api.Unauthenticated(nil)
 	}
 
 	return sender, err
@@ -79,7 +79,7 @@ func (s *Service) authorizeRead(c *call) error {
 	case errors.Is(err, event.ErrUnavailable):
 		return err
 	case err != nil:
-		return httpserver.Unauthenticated(err)
+		return api.Unauthenticated(err)
 	}
 
 	// Roles within a tenant do not count, because the administrator of a tenant does not administer all users.

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -34,7 +34,7 @@ func (s *Service) perform(c *call, verb jobs.Verb, details string, change func(c
 
 	action := jobs.Action{Verb: verb, Author: author, Details: details}
 	if err := action.Check(); err != nil {
-		return httpserver.Malformed(err.Error())
+		return api.NewProblem(api.CodeMalformed, err.Error())
 	}
 
 	ctx = jobs.WithAuthor(ctx, author)
@@ -47,7 +47,7 @@ func (s *Service) perform(c *call, verb jobs.Verb, details string, change func(c
 	}
 
 	if err := s.cfg.Recorder.Record(ctx, action); err != nil {
-		problem := httpserver.Unavailable("The user is locked, but that is not in the list of operations; repeat it.")
+		problem := api.Unavailable("The user is locked, but that is not in the list of operations; repeat it.")
 		return errors.Join(problem, err)
 	}
 

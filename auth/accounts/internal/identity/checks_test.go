@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -466,7 +466,7 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 // not a trusted proxy.
 func TestASVS_4_1_3_ForwardedIsNotBelieved(t *testing.T) {
 	f := newFixture(t, options{
-		change: func(c *identity.Config) { c.Proxies = httpserver.Proxies{netip.MustParsePrefix("10.0.0.0/8")} },
+		change: func(c *identity.Config) { c.Proxies = api.Proxies{netip.MustParsePrefix("10.0.0.0/8")} },
 	})
 	source := func(remote string, header ...string) string {
 		t.Helper()

@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
@@ -83,7 +83,7 @@ type Config struct {
 	// PublicURL is the base of links in mails, such as https://shop.example.
 	PublicURL string
 	// Proxies are the trusted proxies in front of the service.
-	Proxies httpserver.Proxies
+	Proxies api.Proxies
 	// SessionLifetime is the maximum duration of a session (default 24 h). SessionIdle is the maximum time between
 	// refreshes (default 1 h). Both can be from one minute to 365 days, and apply to new sessions.
 	SessionLifetime, SessionIdle time.Duration

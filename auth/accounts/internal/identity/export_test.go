@@ -9,15 +9,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 )
 
-// Routes returns the methods and paths that are served.
-func Routes() (out []string) {
-	for _, r := range (&Service{}).routeTable() {
-		out = append(out, r.method+" "+r.path)
-	}
-
-	return out
-}
-
 // CleanUp calls cleanUp, as Run does at its start and every hour.
 func (s *Service) CleanUp(ctx context.Context) error { return s.cleanUp(ctx) }
 

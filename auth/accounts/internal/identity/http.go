@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // maxBody is the maximum size of a request's body, in bytes.
@@ -43,53 +43,6 @@ type call struct {
 	caller *caller
 }
 
-// route maps a method and a path to a handler, and defines who may call the handler.
-type route struct {
-	method, path string
-	handle       func(*call) error
-	// private marks routes that require an access token. If role is not empty, the caller must also have that role.
-	private bool
-	role    string
-	// readsUsers marks routes that return users. The policies decide who may call them.
-	readsUsers bool
-}
-
-// routeTable returns the routes of the public API.
-func (s *Service) routeTable() []route {
-	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
-	return []route{
-		{method: post, path: "/v1/auth/register", handle: s.register},
-		{method: post, path: "/v1/auth/confirm", handle: s.confirm},
-		{method: post, path: "/v1/auth/login", handle: s.login},
-		{method: post, path: "/v1/auth/refresh", handle: s.refresh},
-		{method: post, path: "/v1/auth/logout", handle: s.logout, private: true},
-		{method: get, path: "/v1/auth/sessions", handle: s.listSessions, private: true},
-		{method: del, path: "/v1/auth/sessions", handle: s.endOtherSessions, private: true},
-		{method: del, path: "/v1/auth/sessions/{id}", handle: s.endSession, private: true},
-		{method: post, path: "/v1/auth/email/confirm", handle: s.confirmAddress, private: true},
-		{method: get, path: "/v1/me", handle: s.me, private: true},
-		{method: del, path: "/v1/me", handle: s.forgetMe, private: true},
-		{method: post, path: "/v1/me/name", handle: s.changeName, private: true},
-		{method: post, path: "/v1/me/language", handle: s.setLanguage, private: true},
-		{method: post, path: "/v1/me/email", handle: s.requestAddress, private: true},
-		{method: post, path: "/v1/auth/mfa", handle: s.mfa},
-		{method: post, path: "/v1/auth/mfa/totp", handle: s.enrolTotp, private: true},
-		{method: post, path: "/v1/auth/mfa/totp/activate", handle: s.activateTotp, private: true},
-		{method: del, path: "/v1/auth/mfa/totp", handle: s.removeTotp, private: true},
-		{method: post, path: "/v1/auth/mfa/recovery-codes", handle: s.replaceRecoveryCodes, private: true},
-		{method: post, path: "/v1/auth/password", handle: s.changePassword, private: true},
-		{method: post, path: "/v1/auth/password/reset", handle: s.requestReset},
-		{method: post, path: "/v1/auth/password/reset/confirm", handle: s.confirmReset},
-		{method: get, path: "/.well-known/jwks.json", handle: s.jwks},
-		{method: get, path: "/v1/users", handle: s.listUsers, readsUsers: true},
-		{method: get, path: "/v1/users/{id}", handle: s.getUser, readsUsers: true},
-		{method: post, path: "/v1/users/{id}/roles", handle: s.setRoles, private: true, role: roleAdmin},
-		{method: post, path: "/v1/users/{id}/lock", handle: s.lockUser, private: true, role: roleAdmin},
-		{method: post, path: "/v1/users/{id}/unlock", handle: s.unlockUser, private: true, role: roleAdmin},
-		{method: post, path: "/v1/users/{id}/forget", handle: s.forgetUser, private: true, role: roleAdmin},
-	}
-}
-
 // ServeHTTP implements http.Handler.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
@@ -97,12 +50,10 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.
 func (s *Service) newHandler() http.Handler {
 	crossOrigin := http.NewCrossOriginProtection()
 	crossOrigin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.serveRoute(w, r, &route{handle: func(*call) error {
-			return httpserver.CrossOrigin()
-		}})
+		s.serveRoute(w, r, refusal(api.CrossOrigin()))
 	}))
 	return crossOrigin.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.serveRoute(w, r, matchRoute(s.routes, r))
+		s.serveRoute(w, r, matchRoute(routes, r))
 	}))
 }
 
@@ -115,17 +66,22 @@ func matchRoute(routes []route, r *http.Request) *route {
 	}
 
 	for i := range routes {
-		if rt := &routes[i]; rt.method == method && matchPath(rt.path, r) {
+		if rt := &routes[i]; rt.Method == method && matchPath(rt.Path, r) {
 			return rt
 		}
 	}
 
-	return &route{handle: func(c *call) error { return noRoute(routes, c) }}
+	return refusal(noRoute(routes, r))
+}
+
+// refusal returns a route that responds with a problem.
+func refusal(problem error) *route {
+	return &route{Permission: api.Public, handle: func(*Service, *call) error { return problem }}
 }
 
 // serveRoute runs a route's handler and turns errors and panics into problem responses (RFC 9457).
 func (s *Service) serveRoute(w http.ResponseWriter, r *http.Request, matched *route) {
-	traceID := httpserver.TraceOf(r.Header).TraceID
+	traceID := api.TraceOf(r.Header).TraceID
 	header := w.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Cache-Control", "no-store")
@@ -167,51 +123,51 @@ func (s *Service) authorizeAndHandle(c *call, matched *route) (err error) {
 			err = errors.New("panicked")
 		}
 	}()
-	if matched.private {
+	switch matched.Permission {
+	case api.Public:
+	case api.ByHandler:
+		if err := s.authorizeRead(c); err != nil {
+			return err
+		}
+	default:
 		if c.caller, err = s.authenticate(c.ctx, c.r); err != nil {
 			return err
 		}
 
 		c.ctx = accountdb.WithActor(c.ctx, c.caller.User)
 		roles := s.effectiveRoles(c.caller.user, c.caller.session.GetMethods())
-		if matched.role != "" && !slices.Contains(roles, matched.role) {
+		if role := matched.Permission.Role(); role != "" && !slices.Contains(roles, role) {
 			s.cfg.Logger.Warn("denied", "user", c.caller.User, "session", c.caller.Session, "method", c.r.Method,
 				"path", c.r.URL.Path)
 			return permissionDenied()
 		}
 	}
 
-	if matched.readsUsers {
-		if err := s.authorizeRead(c); err != nil {
-			return err
-		}
-	}
-
-	return matched.handle(c)
+	return matched.handle(s, c)
 }
 
 // noRoute returns the error for a request that matches no route: 405 if the path supports other methods, and 404
 // otherwise.
-func noRoute(routes []route, c *call) error {
+func noRoute(routes []route, r *http.Request) error {
 	var allowed []string
 	for _, rt := range routes {
-		if matchPath(rt.path, c.r) {
-			allowed = append(allowed, rt.method)
+		if matchPath(rt.Path, r) {
+			allowed = append(allowed, rt.Method)
 		}
 	}
 
 	switch {
 	// Unlike other aggregates, users have no generic command and query routes.
-	case len(allowed) == 0 && strings.HasPrefix(c.r.URL.Path, "/v1/users/"):
-		return newProblem(http.StatusNotFound, "unknown_aggregate", "Unknown aggregate",
+	case len(allowed) == 0 && strings.HasPrefix(r.URL.Path, "/v1/users/"):
+		return api.NewProblem(api.CodeUnknownAggregate,
 			"There is no aggregate type \"users\" that accepts commands or queries.")
 	case len(allowed) == 0:
-		return httpserver.NotFound("There is no such path; see /docs.")
+		return api.NewProblem(api.CodeNotFound, "There is no such path; see /docs.")
 	}
 
 	slices.Sort(allowed)
 	allow := strings.Join(allowed, ", ")
-	return newProblem(http.StatusMethodNotAllowed, "method_not_allowed", "Method not allowed",
+	return api.NewProblem(api.CodeMethod,
 		"The path supports "+allow+".").With("Allow", allow)
 }
 
@@ -246,7 +202,7 @@ func (c *call) readJSON(into any) error { return c.readJSONUpTo(maxBody, into) }
 func (c *call) readJSONUpTo(maxBytes int64, into any) error {
 	mediaType, _, err := mime.ParseMediaType(c.r.Header.Get("Content-Type"))
 	if err != nil || mediaType != "application/json" {
-		return newProblem(http.StatusUnsupportedMediaType, "unsupported_media_type", "Unsupported media type",
+		return api.NewProblem(api.CodeMediaType,
 			"The body must be application/json.")
 	}
 
@@ -254,15 +210,15 @@ func (c *call) readJSONUpTo(maxBytes int64, into any) error {
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):
-		return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large",
+		return api.NewProblem(api.CodeTooLarge,
 			fmt.Sprintf("The body is larger than %d bytes.", maxBytes))
 	case err != nil:
-		return httpserver.Malformed("The body cannot be read.")
+		return api.NewProblem(api.CodeMalformed, "The body cannot be read.")
 	}
 
 	switch err := strictjson.Decode(body, into); {
 	case errors.Is(err, strictjson.ErrTrailingData):
-		return httpserver.Malformed("The body contains more than one JSON value.")
+		return api.NewProblem(api.CodeMalformed, "The body contains more than one JSON value.")
 	case err != nil:
 		return decodeProblem(err, into)
 	}
@@ -272,9 +228,9 @@ func (c *call) readJSONUpTo(maxBytes int64, into any) error {
 
 // decodeProblem describes why a body could not be decoded into a form. The only text that it quotes from the body is a
 // field name.
-func decodeProblem(err error, into any) *problem {
+func decodeProblem(err error, into any) *api.Problem {
 	if duplicate, ok := errors.AsType[*strictjson.DuplicateError](err); ok {
-		return httpserver.Malformed("The body has a field twice.", event.FieldError{
+		return api.NewProblem(api.CodeMalformed, "The body has a field twice.", event.FieldError{
 			Field:   duplicate.Key,
 			Message: "it may be given only once",
 		})
@@ -287,7 +243,7 @@ func decodeProblem(err error, into any) *problem {
 		}
 
 		field = strings.ToValidUTF8(field, "")
-		return httpserver.Malformed("The body has an unknown field.", event.FieldError{
+		return api.NewProblem(api.CodeMalformed, "The body has an unknown field.", event.FieldError{
 			Field:   field,
 			Message: "there is no such field; there are " + strings.Join(jsonFieldNames(into), ", "),
 		})
@@ -295,13 +251,13 @@ func decodeProblem(err error, into any) *problem {
 
 	var typeErr *json.UnmarshalTypeError
 	if errors.As(err, &typeErr) && typeErr.Field != "" {
-		return httpserver.Malformed("A field has a value of the wrong type.", event.FieldError{
+		return api.NewProblem(api.CodeMalformed, "A field has a value of the wrong type.", event.FieldError{
 			Field:   typeErr.Field,
 			Message: "must be " + describeJSONType(typeErr.Type),
 		})
 	}
 
-	return httpserver.Malformed("The body is not a JSON object.")
+	return api.NewProblem(api.CodeMalformed, "The body is not a JSON object.")
 }
 
 // jsonFieldNames returns the JSON names of a form's fields.

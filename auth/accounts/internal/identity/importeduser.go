@@ -13,6 +13,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // importLine is the JSON form of a user from another system.
@@ -100,7 +101,7 @@ func ParseImportedUser(data json.RawMessage, availableRoles []string) (ImportedU
 }
 
 // describeProblem returns the first invalid field of a problem or, if there is none, its detail.
-func describeProblem(p *problem) string {
+func describeProblem(p *api.Problem) string {
 	if len(p.Errors) == 0 {
 		return p.Detail
 	}

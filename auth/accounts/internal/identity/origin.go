@@ -11,7 +11,7 @@ import (
 
 	typev1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // deviceCookie is the name of the cookie that identifies a device that has logged in before. Logins from such a device
@@ -29,7 +29,7 @@ const deviceCookieLifetime = 400 * 24 * time.Hour
 // belongs to one customer of a provider.
 func (s *Service) origin(c *call) *typev1.Origin {
 	origin := &typev1.Origin{
-		Source:      s.sourcePseudonym(httpserver.Network(c.source).String()),
+		Source:      s.sourcePseudonym(api.Network(c.source).String()),
 		DeviceLabel: deviceLabel(c.r.UserAgent()),
 	}
 	if cookie, err := c.r.Cookie(deviceCookie); err == nil {

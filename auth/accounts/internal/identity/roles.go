@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // roleAdmin is the role that may manage users.
@@ -49,9 +50,9 @@ func checkRolesAmong(roles, available []string) error {
 
 func isRole(s string) bool { return isWord(s) && len(s) <= maxRoleLength }
 
-func unknownRole(role string, roles []string) *problem {
+func unknownRole(role string, roles []string) *api.Problem {
 	last := len(roles) - 1
-	return newProblem(http.StatusUnprocessableEntity, "unknown_role", "Unknown role",
+	return api.CustomProblem(http.StatusUnprocessableEntity, "unknown_role", "Unknown role",
 		fmt.Sprintf("There is no role %s; there are %s and %s. The setting identity.roles adds more.",
 			role, strings.Join(roles[:last], ", "), roles[last]))
 }

@@ -21,7 +21,6 @@ type Service struct {
 	cfg     Config
 	keys    keys
 	handler http.Handler
-	routes  []route
 
 	// backgroundSlots limits the tasks that continue after a response. mailSlots is a separate limit for mails: an
 	// unresponsive mail server blocks each mail task until its timeout, and logins must not wait for that.
@@ -78,7 +77,6 @@ func New(cfg Config) (*Service, error) {
 	s.mailSlots = make(taskSlots, maxBackgroundTasks)
 	s.noticeSlots = make(taskSlots, maxConcurrentNotices)
 	s.paddingKnown = make(chan struct{})
-	s.routes = s.routeTable()
 	s.handler = s.newHandler()
 	return s, nil
 }

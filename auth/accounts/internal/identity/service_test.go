@@ -17,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // While the mail server is stuck, the permitted number of mails waits. These mails do not delay the background tasks of
@@ -58,7 +59,7 @@ func TestTraceOfTheCaller(t *testing.T) {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequest(http.MethodGet, "/v1/me", nil)
 		r.Header.Set("Traceparent", "00-"+id+"-00f067aa0ba902b7-00")
-		s.serveRoute(w, r, &route{handle: func(*call) error { return nil }})
+		s.serveRoute(w, r, &route{Permission: api.Public, handle: func(*Service, *call) error { return nil }})
 		if got := w.Header().Get("Cqrs-Trace-Id"); (got == id) != taken || len(got) != 32 {
 			t.Errorf("%s became %s", id, got)
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // Tokens are the result of a login or a refresh.
@@ -248,13 +248,13 @@ func (s *Service) endOtherSessions(c *call) error {
 func (s *Service) endSession(c *call) error {
 	id := c.r.PathValue("id")
 	if event.CheckStreamID(id) != nil {
-		return httpserver.NotFound("There is no such session.")
+		return api.NewProblem(api.CodeNotFound, "There is no such session.")
 	}
 
 	err := s.revoke(c.ctx, c.caller.User, id, "ended_by_user", s.origin(c))
 	switch {
 	case rejectionCode(err) == codeSessionNotFound:
-		return httpserver.NotFound("There is no such session.")
+		return api.NewProblem(api.CodeNotFound, "There is no such session.")
 	case err != nil:
 		return err
 	}

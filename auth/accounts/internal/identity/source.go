@@ -6,7 +6,7 @@ import (
 	"net/netip"
 
 	sourcev1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/source/v1"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // sitePrefixBits is the length of the shortest IPv6 prefix that providers commonly assign to a customer (RFC 6177).
@@ -23,7 +23,7 @@ type source struct {
 // sourcesOf returns the sources that contain a client's address: an IPv4 address itself, or the /64 and the /48 of an
 // IPv6 address.
 func (s *Service) sourcesOf(client netip.Addr) []source {
-	network := httpserver.Network(client)
+	network := api.Network(client)
 	sources := []source{{id: base64.RawURLEncoding.EncodeToString(s.sourcePseudonym(network.String()))}}
 	if network.Is6() {
 		site := netip.PrefixFrom(network, sitePrefixBits).Masked()

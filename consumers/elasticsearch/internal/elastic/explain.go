@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/model/readoptions"
 )
 
 // tooManyBuckets is the type of the error for an aggregation that exceeds the setting search.max_buckets.

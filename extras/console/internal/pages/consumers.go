@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -167,7 +168,7 @@ func (c *call) consumerPage() error {
 
 	data := &consumerData{consumer: found}
 	if found.Rebuildable && found.Version > 0 {
-		path := operator.Prefix + operator.ConsumerPath(found.Name, "size")
+		path := operatorapi.Prefix + "/" + url.PathEscape(found.Name) + "/size"
 		data.IsSizeUnknown = ignoreRejection(c.getOptional(path, &data.Size)) != nil
 	}
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 const hostile = `<script>alert(1)</script>"'><img src=x onerror=alert(2)>`
@@ -670,7 +670,7 @@ func TestOnlyAFormThatMayHaveBeenAcceptedWarnsOfEarlierAttempts(t *testing.T) {
 	b.login()
 	form := url.Values{"aggregate": {"order"}, "command": {"pay"}, "id": {"o-1"}, "key": {"k"}}
 	const path = "/v1/orders/o-1/pay"
-	const refused = `400 {"status":400,"detail":"No.` + httpserver.EarlierAttemptsWarning + `"}`
+	const refused = `400 {"status":400,"detail":"No.` + api.EarlierAttemptsWarning + `"}`
 
 	b.api.responses[path] = refused
 	first := b.post("/console/send", form).body

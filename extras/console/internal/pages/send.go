@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // sendData is the data of the page that sends commands.
@@ -134,7 +134,7 @@ func (c *call) send() error {
 	case result == nil:
 		status = min(data.Problem.Status, http.StatusInternalServerError)
 		if !data.IsRetry { // The API cannot know that the console has generated the key.
-			data.Problem.Detail = strings.TrimSuffix(data.Problem.Detail, httpserver.EarlierAttemptsWarning)
+			data.Problem.Detail = strings.TrimSuffix(data.Problem.Detail, api.EarlierAttemptsWarning)
 		}
 
 		data.IsRetry = data.IsRetry || data.Problem.Status == http.StatusGatewayTimeout

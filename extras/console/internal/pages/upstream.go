@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // deviceCookie is set by the "identity" role. It exempts a device that has logged in before from the throttling that
@@ -285,7 +285,7 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 		incoming.Body = http.NoBody
 	}
 
-	w := &httpserver.ResponseBuffer{}
+	w := &api.ResponseBuffer{}
 	t.ServeHTTP(w, incoming)
 	if err := r.Context().Err(); err != nil {
 		return nil, err

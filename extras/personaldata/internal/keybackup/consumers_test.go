@@ -102,7 +102,7 @@ func (s *system) pause(name string) {
 	_, err := s.consumers().Pause(asOperator(s.t.Context()), operator.PauseRequest{Consumer: name})
 	require.NoError(s.t, err)
 	poll.Until(s.t, name+" is paused", func() bool {
-		listed, err := s.consumers().List(s.t.Context(), name)
+		listed, err := s.consumers().List(s.t.Context(), operator.ListRequest{Consumer: name})
 		return err == nil && listed.Items[0].State == "paused"
 	})
 }

@@ -1,0 +1,78 @@
+package program
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
+)
+
+// Endpoints returns the endpoints of the core, of the features and of the application, except for its composite routes.
+func (p *Program) Endpoints() []api.Endpoint {
+	all := slices.Concat(apiserver.Endpoints(), p.FeatureEndpoints(), p.queryEndpoints())
+	for _, route := range p.Routes {
+		all = append(all, route.Endpoint())
+	}
+
+	return all
+}
+
+// FeatureEndpoints returns the endpoints of the features. Those of other backends come first.
+func (p *Program) FeatureEndpoints() []api.Endpoint {
+	var elsewhere, inAPI []api.Endpoint
+	for _, feature := range p.Features {
+		for _, endpoint := range feature.Endpoints {
+			if endpoint.Backend == "" {
+				inAPI = append(inAPI, endpoint)
+			} else {
+				elsewhere = append(elsewhere, endpoint)
+			}
+		}
+	}
+
+	return append(elsewhere, inAPI...)
+}
+
+// queryEndpoints returns the endpoints of the lists and of the custom queries.
+func (c *Catalog) queryEndpoints() (all []api.Endpoint) {
+	for _, list := range c.Lists {
+		page, row := queryserver.ListEndpoints(list)
+		all = append(all, page, row)
+	}
+
+	for _, custom := range c.Queries {
+		all = append(all, custom.Endpoint())
+	}
+
+	return all
+}
+
+// queryPaths returns the paths of the lists and of the custom queries.
+func (c *Catalog) queryPaths() (paths []string) {
+	for _, endpoint := range c.queryEndpoints() {
+		paths = append(paths, endpoint.Path)
+	}
+
+	return paths
+}
+
+// reservedPaths returns the beginnings of the endpoints' paths, which the application cannot use: the first segment, or
+// the first two if the first one is shared. A variable reserves nothing.
+func reservedPaths(endpoints []api.Endpoint) (paths []string) {
+	for _, endpoint := range endpoints {
+		segments := strings.Split(endpoint.Path, "/")[1:]
+		length := 1
+		if segments[0] == "v1" || segments[0] == ".well-known" {
+			length = min(2, len(segments))
+		}
+
+		path := "/" + strings.Join(segments[:length], "/")
+		if path != "/" && !strings.Contains(path, "{") && !slices.Contains(paths, path) {
+			paths = append(paths, path)
+		}
+	}
+
+	return paths
+}

@@ -1,0 +1,106 @@
+package operatorapi
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+)
+
+// field connects a field of a request with a parameter of the URL, in both directions.
+type field struct {
+	api.Param
+	// value is the field as text. It is empty if the parameter is left out.
+	value string
+	// read sets the field from a request. It reports a malformed value with Params.Fail.
+	read func(*api.Call)
+}
+
+// consumerInPath is the variable {consumer}.
+func consumerInPath(name *string) field {
+	param := api.PathParam("consumer", "The name of the consumer.")
+	return field{param, *name, func(call *api.Call) { *name = call.Vars[param.Name] }}
+}
+
+func text[T ~string](value *T, name, about string) field {
+	read := func(call *api.Call) { *value = T(call.Params.Text(name)) }
+	return field{api.TextParam(name, about), string(*value), read}
+}
+
+// longText is a text that can be longer than Params.Text permits. The verb must validate it.
+func longText[T ~string](value *T, name, about string) field {
+	f := text(value, name, about)
+	f.read = func(call *api.Call) { *value = T(call.Params.Values.Get(name)) }
+	return f
+}
+
+// list has values that are separated by commas. It keeps empty elements, so that the verb rejects them. An empty list
+// would select everything.
+func list[T ~string](values *[]T, name, about string) field {
+	var texts []string
+	for _, value := range *values {
+		texts = append(texts, string(value))
+	}
+
+	return field{api.TextParam(name, about), strings.Join(texts, ","), func(call *api.Call) {
+		if call.Params.Has(name) {
+			for element := range strings.SplitSeq(call.Params.Values.Get(name), ",") {
+				*values = append(*values, T(element))
+			}
+		}
+	}}
+}
+
+func flag(value *bool, name, about string) field {
+	f := field{Param: api.TextParam(name, about), read: func(call *api.Call) {
+		given := call.Params.Text(name)
+		if given != "" && given != "true" && given != "false" {
+			call.Params.Fail(name, "must be true or false")
+		}
+
+		*value = given == "true"
+	}}
+	if *value {
+		f.value = "true"
+	}
+
+	return f
+}
+
+// instant is a time. A request can also have a date.
+func instant(value *time.Time, name, about string) field {
+	f := field{Param: api.TimeParam(name, about), read: func(call *api.Call) { *value = call.Params.Time(name) }}
+	if !value.IsZero() {
+		f.value = value.UTC().Format(time.RFC3339Nano)
+	}
+
+	return f
+}
+
+// number is a required whole number. mistake is the message for any other value.
+func number(value *int, name, about, mistake string) field {
+	return field{api.TextParam(name, about).AsRequired(), strconv.Itoa(*value), func(call *api.Call) {
+		var err error
+		if *value, err = strconv.Atoi(call.Params.Text(name)); err != nil {
+			call.Params.Fail(name, mistake)
+		}
+	}}
+}
+
+// limit is the size of a page. A client must set it.
+func limit(value *int) field {
+	param := api.NumberParam("limit", "Maximum number of items.", 1, jobs.MaxLimit, jobs.DefaultLimit)
+	return field{param, strconv.Itoa(*value), func(call *api.Call) {
+		var err error
+		*value, err = strconv.Atoi(cmp.Or(call.Params.Text("limit"), strconv.Itoa(jobs.DefaultLimit)))
+		if err != nil || *value < 1 || *value > jobs.MaxLimit {
+			call.Params.Fail("limit", fmt.Sprintf("must be a number from 1 to %d", jobs.MaxLimit))
+		}
+	}}
+}
+
+func cursor(value *string) field { return longText(value, "cursor", api.CursorParam.Description) }
