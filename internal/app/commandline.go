@@ -36,6 +36,7 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producer
 	a := newApp(cfg.Program, cfg.Settings, Options{Logger: cfg.Logger})
 	group := lifecycle.New(lifecycle.Config{Logger: slog.New(slog.DiscardHandler)})
 	host := &process.Host{Settings: cfg.Settings, Log: cfg.Logger, Group: group}
+	guard := cfg.Program.NewGuard(nil, cfg.Logger)
 
 	publisher := func(context.Context) (*producerserver.Publisher, error) { return cfg.Publisher, nil }
 	senders := a.newSenders(host, cfg.Keys, publisher)
@@ -48,12 +49,13 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producer
 
 		cipher, release := cfg.Program.OpenCipherIfConfigured(cfg.Settings)
 		group.Defer("keys of personal data", release)
-		return queryserver.New(group, a.queryConfig(pool, cipher))
+		return queryserver.New(group, a.queryConfig(guard, pool, cipher))
 	})
 	a.run.setStarted(&stages{
 		program:    cfg.Program,
 		senders:    senders,
 		queries:    queries,
+		guard:      guard,
 		database:   database,
 		customPool: lazyCustomPool(host),
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/causation"
@@ -83,12 +84,12 @@ func (a *App) Await(
 
 	until.Types = a.program.Types
 	until.Visible = func(ctx context.Context, outcome wire.Outcome) bool {
-		return outcome.Kind != event.Accepted || stages.maySee(ctx, outcome, actionRead)
+		return outcome.Kind != event.Accepted || stages.maySee(ctx, outcome, access.Read)
 	}
 	sender := stages.senders.For(principal.FromContext(ctx))
 	first, last, err = sender.Await(ctx, command, aggregate, contentType, body, until)
 	lastRefused := last.Kind > event.Accepted
-	if lastRefused && !stages.maySee(ctx, last, actionRead) {
+	if lastRefused && !stages.maySee(ctx, last, access.Read) {
 		last = wire.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was rejected"}
 	}
 

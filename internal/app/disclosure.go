@@ -5,8 +5,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
@@ -17,15 +16,15 @@ import (
 // redact removes from an outcome the data that the principal in ctx may not see, as the HTTP API does.
 func (s *stages) redact(ctx context.Context, full wire.Outcome) wire.Outcome {
 	historyHidden := func(ref event.Ref) bool {
-		return !s.maySee(ctx, full.ForStream(full.AddressOf(ref)), actionHistory)
+		return !s.maySee(ctx, full.ForStream(full.AddressOf(ref)), access.ReadHistory)
 	}
 	streamHidden := func(stream wire.StreamState) bool {
 		address := full.AddressOf(event.Ref{Aggregate: stream.Aggregate, Stream: stream.Stream})
-		return !s.maySee(ctx, full.ForStream(address), actionRead)
+		return !s.maySee(ctx, full.ForStream(address), access.Read)
 	}
 	eventHidden := func(ref event.Ref) bool {
 		address := full.AddressOf(ref)
-		return address != full.Address() && !s.maySee(ctx, full.ForStream(address), actionRead)
+		return address != full.Address() && !s.maySee(ctx, full.ForStream(address), access.Read)
 	}
 
 	redacted := full
@@ -39,43 +38,27 @@ func (s *stages) redact(ctx context.Context, full wire.Outcome) wire.Outcome {
 		redacted.Bodies = nil
 	}
 
-	if redacted.State != nil && !s.maySee(ctx, redacted, actionRead) {
+	if redacted.State != nil && !s.maySee(ctx, redacted, access.Read) {
 		redacted.State = nil
 	}
 
 	return redacted
 }
 
-// The actions of policies that permit a caller to see the state of a stream, and its events.
-const (
-	actionRead    = "read"
-	actionHistory = "history"
-)
-
-// scopeOf returns the streams of an aggregate type on which the principal in ctx may perform the action.
-func (s *stages) scopeOf(ctx context.Context, aggregateType *aggregates.Type, action string) policy.Scope {
-	if s.policies == nil {
-		return policy.All()
-	}
-
-	caller := aggregateType.Caller(principal.FromContext(ctx))
-	return s.policies.Scope(caller, aggregateType.Plural+"."+action)
-}
-
 // mayReadInEveryState reports whether the principal in ctx may read a stream regardless of its state.
 func (s *stages) mayReadInEveryState(ctx context.Context, stream event.Address) bool {
 	aggregateType, known := s.program.Lookup(stream.Aggregate)
-	return known && s.scopeOf(ctx, aggregateType, actionRead).ContainsInEveryState(aggregateType, stream.Stream)
+	return known && s.guard.ScopeOf(ctx, aggregateType, access.Read).ContainsInEveryState(aggregateType, stream.Stream)
 }
 
 // maySee reports whether the principal in ctx may perform the action on the stream of an outcome.
-func (s *stages) maySee(ctx context.Context, outcome wire.Outcome, action string) bool {
+func (s *stages) maySee(ctx context.Context, outcome wire.Outcome, action access.Permission) bool {
 	aggregateType, known := s.program.Lookup(outcome.Aggregate)
 	if !known {
 		return false
 	}
 
-	scope := s.scopeOf(ctx, aggregateType, action)
+	scope := s.guard.ScopeOf(ctx, aggregateType, action)
 	if scope.ContainsInEveryState(aggregateType, outcome.Stream) {
 		return true
 	}

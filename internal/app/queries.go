@@ -9,6 +9,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -48,8 +49,7 @@ func (a *App) lazyQueries(
 			return nil, err
 		}
 
-		cfg := a.queryConfig(pool, features.vault)
-		cfg.Policies = env.Policies
+		cfg := a.queryConfig(env.Guard, pool, features.vault)
 		cfg.Models = slices.Concat(features.models, cfg.Models)
 		cfg.Searcher = searcher
 		if env.Has(config.RoleAPI) {
@@ -66,9 +66,8 @@ func (a *App) lazyQueries(
 	})
 }
 
-// queryConfig returns the configuration of the query service, without policies, and without the additions of features
-// and of the role "api".
-func (a *App) queryConfig(pool pg.DB, cipher personal.Cipher) queryserver.Config {
+// queryConfig returns the configuration of the query service, without the additions of features and of the role "api".
+func (a *App) queryConfig(guard *access.Guard, pool pg.DB, cipher personal.Cipher) queryserver.Config {
 	return queryserver.Config{
 		Aggregates: a.program.Open(),
 		Lists:      a.program.Lists,
@@ -78,6 +77,7 @@ func (a *App) queryConfig(pool pg.DB, cipher personal.Cipher) queryserver.Config
 		Pool:       pool,
 		Direct:     a.settings.Postgres.Direct(),
 		Cipher:     cipher,
+		Guard:      guard,
 		Logger:     a.options.Logger,
 	}
 }
@@ -133,8 +133,8 @@ func (a *App) Tenants(ctx context.Context, aggregate string) (_ []string, err er
 	}
 
 	caller := principal.FromContext(ctx)
-	if !caller.MayChooseTenant() || !service.Scope(caller, lists[i].Type.Plural+"."+actionRead).IsAll() {
-		return nil, &reads.DeniedError{Detail: "You may not see this."}
+	if !caller.MayChooseTenant() || !stages.guard.Scope(caller, access.Read.Action(lists[i].Type)).IsAll() {
+		return nil, &access.DeniedError{Detail: "You may not see this."}
 	}
 
 	pool, err := stages.database()

@@ -3,7 +3,7 @@ package app
 import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
@@ -17,8 +17,7 @@ type stages struct {
 	program *program.Program
 	senders producerserver.Senders
 	queries func() (*queryserver.Service, error)
-	// policies is nil if none are enforced.
-	policies *policy.Engine
+	guard   *access.Guard
 	// cipher decrypts the history from which outcomes are completed. It may be nil.
 	cipher personal.Cipher
 	// database returns the database that queries read.

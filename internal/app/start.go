@@ -163,7 +163,9 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*system, error
 	}
 
 	forOperators := consumerserver.HTTPConfig{Admin: groups.Admin, Monitor: groups.Monitor, Aggregates: prog.Open()}
-	consumerserver.MountOnOperationsPort(env.Ops, forOperators, env.Log)
+	if err := consumerserver.MountOnOperationsPort(env.Ops, forOperators, env.Log); err != nil {
+		return nil, err
+	}
 
 	system := &system{
 		Services: services,
@@ -171,7 +173,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*system, error
 			program:    prog,
 			senders:    services.Senders,
 			queries:    queries,
-			policies:   env.Policies,
+			guard:      env.Guard,
 			cipher:     features.vault,
 			database:   database,
 			customPool: lazyCustomPool(host),

@@ -11,8 +11,8 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/base/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -119,8 +119,8 @@ func (s Spec) checkRules() error {
 }
 
 // describe returns the description of the topic for the AsyncAPI document.
-func (s Spec) describe() apidoc.OutboundTopic {
-	topic := apidoc.OutboundTopic{
+func (s Spec) describe() api.OutboundTopic {
+	topic := api.OutboundTopic{
 		Name:        s.Name,
 		Topic:       s.Topic,
 		Description: s.Description,
