@@ -136,3 +136,10 @@ release:
 	  go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.9.0 bin -json -version $(VERSION) -output $$name.sbom.json dist/cqrsflow; \
 	done
 	cd dist/release && sha256sum * > checksums.txt
+
+.PHONY: references
+
+# Writes the references of the command line and the settings, the OpenAPI document, and the gateway's golden routes.
+references:
+	go test -tags integration ./cli -run 'Settings|CommandLineIsDocumented|TestDev$$' -update
+	go test ./gateway -run TestResolvedRoutes -update

@@ -271,7 +271,7 @@ func serveIdentity(services *program.Services, cfg *Config, serviceConfig identi
 	})
 
 	served := program.Served{
-		Backend:          &program.Backend{Name: role, Handler: service, Paths: identity.Paths},
+		Backends:         map[string]http.Handler{identity.Backend: service},
 		OnOperationsPort: map[string]http.Handler{},
 	}
 	forOperators := service.Operator()

@@ -121,6 +121,5 @@ func serve(_ context.Context, services *program.Services) (program.Served, error
 		return program.Served{}, err
 	}
 
-	paths := []string{pages.Root, pages.Root + "/", pages.Links + "/"}
-	return program.Served{Backend: &program.Backend{Name: backend, Handler: console, Paths: paths}}, nil
+	return program.Served{Backends: map[string]http.Handler{backend: console}}, nil
 }

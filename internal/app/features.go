@@ -136,13 +136,13 @@ func (f *features) searcher(store *consumerserver.Store) reads.Searcher {
 // served is the sum of the features' program.Served.
 type served struct {
 	api       api.Extensions
-	backends  []program.Backend
+	backends  map[string]http.Handler
 	finishers []func(context.Context) ([]string, error)
 }
 
 // serve starts the work of the features. It runs their consumers, and adds their handlers to the operations port.
 func (f *features) serve(ctx context.Context, services *program.Services) (served, error) {
-	var all served
+	all := served{backends: map[string]http.Handler{}}
 	for _, extension := range f.extensions {
 		if extension.Serve == nil {
 			continue
@@ -159,10 +159,7 @@ func (f *features) serve(ctx context.Context, services *program.Services) (serve
 		}
 
 		all.api.Add(added.API)
-		if added.Backend != nil {
-			all.backends = append(all.backends, *added.Backend)
-		}
-
+		maps.Copy(all.backends, added.Backends)
 		if added.Finish != nil {
 			all.finishers = append(all.finishers, added.Finish)
 		}
@@ -174,15 +171,15 @@ func (f *features) serve(ctx context.Context, services *program.Services) (serve
 // front returns the handler of the public port: that of the gateway, or one that passes requests directly to the
 // backends.
 func (f *features) front(
-	ctx context.Context, services *program.Services, backends []program.Backend,
+	ctx context.Context, services *program.Services, backends map[string]http.Handler,
 ) (http.Handler, error) {
 	for _, extension := range f.extensions {
 		if extension.Front != nil {
 			return retry(ctx, services.Env, func() (http.Handler, error) {
-				return extension.Front(services, handlersOf(backends))
+				return extension.Front(services, backends)
 			})
 		}
 	}
 
-	return withoutGateway(services.Env, backends)
+	return withoutGateway(services, backends)
 }

@@ -3,21 +3,15 @@ package app
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
-	"github.com/cqrsflow/cqrsflow/internal/app/apiserver"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
-	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
@@ -99,57 +93,3 @@ func (a *App) newAuthenticator(verifiers []authn.Verifier) (authn.Authenticator,
 
 	return authenticator, nil
 }
-
-// handlersOf returns the handlers of backends by name.
-func handlersOf(backends []program.Backend) map[string]http.Handler {
-	handlers := map[string]http.Handler{}
-	for _, backend := range backends {
-		handlers[backend.Name] = backend.Handler
-	}
-
-	return handlers
-}
-
-// withoutGateway returns the handler of the public port for a process without the role "gateway".
-func withoutGateway(env *process.Env, backends []program.Backend) (http.Handler, error) {
-	origins, err := httpserver.NewOrigins(env.Settings.Roles.Origins)
-	if err != nil {
-		return nil, env.Settings.InvalidValue("http.origins", err)
-	}
-
-	direct := router{backends: backends}
-	direct.api, _ = handlersOf(backends)[config.RoleAPI].(*apiserver.API)
-	return origins.Protect(httpserver.Trust(env.Keys, env.Log, direct), direct.isPublicRoute), nil
-}
-
-// router passes requests directly to the backends of the process.
-type router struct {
-	backends []program.Backend
-	// api is nil in a process without the role "api".
-	api *apiserver.API
-}
-
-// ServeHTTP passes a request to the backend that has its path, or a path above it that ends in a slash. All other
-// requests go to the "api" role. It does not normalize paths.
-func (rt router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	matches := func(path string) bool {
-		isBelow := strings.HasSuffix(path, "/") && strings.HasPrefix(r.URL.Path, path)
-		return r.URL.Path == path || isBelow
-	}
-	for _, backend := range rt.backends {
-		if slices.ContainsFunc(backend.Paths, matches) {
-			backend.Handler.ServeHTTP(w, r)
-			return
-		}
-	}
-
-	if rt.api == nil {
-		api.NewProblem(api.CodeNotFound, "There is nothing at this path.").Write(w, r, api.TraceOf(r.Header).TraceID)
-		return
-	}
-
-	rt.api.ServeHTTP(w, r)
-}
-
-// isPublicRoute reports whether a request is for a public route that this process serves.
-func (rt router) isPublicRoute(r *http.Request) bool { return rt.api != nil && rt.api.IsPublicRoute(r) }

@@ -153,7 +153,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*system, error
 			return nil, err
 		}
 
-		backends = append(backends, program.Backend{Name: config.RoleAPI, Handler: httpAPI})
+		backends[config.RoleAPI] = httpAPI
 	}
 
 	// 9. The front: the gateway or a plain router on the public port, and the API for operators on the other port.
@@ -178,7 +178,7 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*system, error
 			database:   database,
 			customPool: lazyCustomPool(host),
 		},
-		backends:       handlersOf(backends),
+		backends:       backends,
 		handler:        handler,
 		opsURL:         baseURL(ports.ops.Addr().String()),
 		notes:          slices.Concat(serverNotes, features.notes, connectNotes),

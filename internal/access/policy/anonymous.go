@@ -40,8 +40,8 @@ func (s *Set) withoutImplicitPermits() (*Set, error) {
 	clone.policies = slices.DeleteFunc(slices.Clone(s.policies), isImplicit)
 	clone.possible = slices.DeleteFunc(slices.Clone(s.possible), isImplicit)
 	clone.stateful = slices.DeleteFunc(slices.Clone(s.stateful), isImplicit)
-	clone.scopes = &cache[Scope]{}
-	clone.decisions = &cache[statelessDecision]{}
+	clone.scopes = newCache[Scope]()
+	clone.decisions = newCache[statelessDecision]()
 	return &clone, nil
 }
 

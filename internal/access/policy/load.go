@@ -143,7 +143,7 @@ var policyID = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 // and the types must match. A policy must test for an optional attribute before using it, and must be able to apply to
 // at least one request. Each policy needs a unique ID: @id("a-name"). The error joins one *Problem for each mistake.
 func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
-	set := &Set{vocabulary: vocabulary, tested: map[string][]string{}, scopes: &cache[Scope]{}}
+	set := &Set{vocabulary: vocabulary, tested: map[string][]string{}, scopes: newCache[Scope]()}
 	var problems []*Problem
 	seen := map[string]*cedar.Policy{}
 	for _, src := range sources {

@@ -306,7 +306,7 @@ func TestCachedScopes(t *testing.T) {
 		s.Scope(user(fmt.Sprint("u-", n)), "orders.read")
 	}
 
-	if size := len(s.scopes.entries); size > maxCached {
+	if size := s.scopes.Len(); size > maxCached {
 		t.Errorf("the cache has %d entries, want at most %d", size, maxCached)
 	}
 }

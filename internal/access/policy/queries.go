@@ -26,10 +26,10 @@ func (s *Set) Scope(p principal.Principal, query string) Scope {
 // covers anonymous callers.
 func (s *Set) PublicScope(p principal.Principal, query string) Scope {
 	key := newCacheKey(p, query)
-	scope, cached := s.scopes.get(key)
+	scope, cached := s.scopes.Get(key)
 	if !cached {
 		scope = s.evaluateScope(p, query)
-		s.scopes.put(key, scope)
+		s.scopes.Add(key, scope)
 	}
 
 	return scope

@@ -10,6 +10,7 @@ import (
 	"github.com/cedar-policy/cedar-go"
 	publicast "github.com/cedar-policy/cedar-go/ast"
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -44,8 +45,8 @@ type Set struct {
 	permitsAnonymous bool
 	// scopes contains the results of Scope, which nearly every request needs, and which takes several evaluations of
 	// all policies. Relations are not part of the key, because a Scope covers all their combinations.
-	scopes    *cache[Scope]
-	decisions *cache[statelessDecision]
+	scopes    *lru.Cache[cacheKey, Scope]
+	decisions *lru.Cache[cacheKey, statelessDecision]
 }
 
 type namedPolicy struct {
@@ -213,8 +214,8 @@ func (s *Set) WithAnonymous(roles []string) (*Set, error) {
 	clone := *s
 	clone.anonymous = slices.Clone(roles)
 	// The results for anonymous principals change.
-	clone.scopes = &cache[Scope]{}
-	clone.decisions = &cache[statelessDecision]{}
+	clone.scopes = newCache[Scope]()
+	clone.decisions = newCache[statelessDecision]()
 	forAnonymous, err := clone.withoutImplicitPermits()
 	if err != nil {
 		return nil, fmt.Errorf("%w: policies: %w", event.ErrConfig, err)

@@ -28,7 +28,7 @@ func (s *Set) decideStateless(r *Request) statelessDecision {
 
 	key := newCacheKey(r.Principal, r.Command)
 	key.isBackdated = r.Backdated
-	cached, isCached := s.decisions.get(key)
+	cached, isCached := s.decisions.Get(key)
 	if isCached {
 		return cached
 	}
@@ -41,7 +41,7 @@ func (s *Set) decideStateless(r *Request) statelessDecision {
 		cached = statelessDecision{Decision: s.decide(eval), isValid: true}
 	}
 
-	s.decisions.put(key, cached)
+	s.decisions.Add(key, cached)
 	return cached
 }
 

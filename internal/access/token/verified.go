@@ -3,23 +3,25 @@ package token
 import (
 	"crypto"
 	"crypto/sha256"
-	"sync"
 	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
 )
 
 // maxVerifiedTokens limits the size of a verifiedTokens. An entry takes about 600 bytes.
 const maxVerifiedTokens = 10_000
 
 // verifiedTokens remembers the tokens that a Verifier has accepted, because a client sends the same token with every
-// request, and checking its signature costs more than a simple query. The zero value is empty. It is safe for
-// concurrent use.
+// request, and checking its signature costs more than a simple query. It is safe for concurrent use.
 //
 // A verification has only three inputs that can change: the token, the time and the key. An entry is found by the hash
 // of the whole token, and records the other two, which the Verifier compares at each request. Rejected tokens are never
 // stored, so only an issuer can add entries.
-type verifiedTokens struct {
-	mu     sync.RWMutex
-	byHash map[tokenHash]*verifiedToken
+type verifiedTokens = lru.Cache[tokenHash, *verifiedToken]
+
+func newVerifiedTokens() *verifiedTokens {
+	cache, _ := lru.New[tokenHash, *verifiedToken](maxVerifiedTokens) // fails only if the size is not positive
+	return cache
 }
 
 // tokenHash identifies a token. Unlike the token, it is of no use to someone who reads the memory of the process.
@@ -45,29 +47,4 @@ func (t *verifiedToken) isValidAt(now time.Time) bool {
 func (t *verifiedToken) isSignedBy(key crypto.PublicKey) bool {
 	comparer, ok := key.(interface{ Equal(crypto.PublicKey) bool })
 	return ok && comparer.Equal(t.key)
-}
-
-// get returns nil if there is no entry.
-func (c *verifiedTokens) get(hash tokenHash) *verifiedToken {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	return c.byHash[hash]
-}
-
-// put adds an entry. If the cache is full, a random entry makes room for it.
-func (c *verifiedTokens) put(hash tokenHash, token *verifiedToken) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.byHash == nil {
-		c.byHash = map[tokenHash]*verifiedToken{}
-	}
-
-	if len(c.byHash) >= maxVerifiedTokens {
-		for other := range c.byHash {
-			delete(c.byHash, other)
-			break
-		}
-	}
-
-	c.byHash[hash] = token
 }

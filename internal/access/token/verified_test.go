@@ -94,10 +94,10 @@ func TestCallersCannotChangeTheClaimsOfLaterRequests(t *testing.T) {
 }
 
 func TestVerifiedTokensAreBounded(t *testing.T) {
-	var cache verifiedTokens
+	cache := newVerifiedTokens()
 	for i := range maxVerifiedTokens + 10 {
-		cache.put(sha256.Sum256([]byte(strconv.Itoa(i))), &verifiedToken{})
+		cache.Add(sha256.Sum256([]byte(strconv.Itoa(i))), &verifiedToken{})
 	}
 
-	assert.Len(t, cache.byHash, maxVerifiedTokens)
+	assert.Equal(t, maxVerifiedTokens, cache.Len())
 }

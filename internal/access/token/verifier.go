@@ -66,7 +66,7 @@ type VerifierConfig struct {
 type Verifier struct {
 	issuers  map[string]trustedIssuer
 	now      func() time.Time
-	verified verifiedTokens
+	verified *verifiedTokens
 }
 
 // trustedIssuer is an issuer whose tokens are accepted.
@@ -78,7 +78,7 @@ type trustedIssuer struct {
 
 // NewVerifier validates the configuration and returns a Verifier. Errors wrap event.ErrConfig.
 func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
-	v := &Verifier{issuers: map[string]trustedIssuer{}, now: cfg.Now}
+	v := &Verifier{verified: newVerifiedTokens(), issuers: map[string]trustedIssuer{}, now: cfg.Now}
 	if v.now == nil {
 		v.now = time.Now
 	}
@@ -110,7 +110,7 @@ func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 // The signature of a token is checked only once, but its expiry and its key are checked at each call.
 func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error) {
 	hash := sha256.Sum256([]byte(token.Reveal()))
-	if known := v.verified.get(hash); known != nil && known.isValidAt(v.now()) {
+	if known, ok := v.verified.Get(hash); ok && known.isValidAt(v.now()) {
 		key, err := v.findKey(ctx, known.claims.Issuer, known.keyID)
 		if err != nil {
 			return Claims{}, err
@@ -125,7 +125,7 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 		return Claims{}, err
 	}
 
-	v.verified.put(hash, verified)
+	v.verified.Add(hash, verified)
 	return verified.claims.clone(), nil
 }
 

@@ -22,8 +22,7 @@ func (r *resolver) addComposite(entry Entry) error {
 	}
 
 	for _, taken := range append(r.catalog.queryPaths(), r.builtinPaths...) {
-		isCommandPath := strings.HasSuffix(taken, "{command}") // commands use POST, so their paths cannot conflict
-		if !isCommandPath && overlap(strings.Split(taken, "/"), segments) {
+		if overlap(strings.Split(taken, "/"), segments) {
 			return configErrorf("the composite route %s needs another path: %s could match the same request",
 				route.Path, taken)
 		}

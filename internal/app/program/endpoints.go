@@ -58,19 +58,13 @@ func (c *Catalog) queryPaths() (paths []string) {
 	return paths
 }
 
-// reservedPaths returns the beginnings of the endpoints' paths, which the application cannot use: the first segment, or
-// the first two if the first one is shared. A variable reserves nothing.
+// reservedPaths returns the roots of the endpoints' paths, which the application cannot use. A variable reserves
+// nothing.
 func reservedPaths(endpoints []api.Endpoint) (paths []string) {
 	for _, endpoint := range endpoints {
-		segments := strings.Split(endpoint.Path, "/")[1:]
-		length := 1
-		if segments[0] == "v1" || segments[0] == ".well-known" {
-			length = min(2, len(segments))
-		}
-
-		path := "/" + strings.Join(segments[:length], "/")
-		if path != "/" && !strings.Contains(path, "{") && !slices.Contains(paths, path) {
-			paths = append(paths, path)
+		root := api.RootOfPath(endpoint.Path)
+		if root != "" && !strings.Contains(root, "{") && !slices.Contains(paths, root) {
+			paths = append(paths, root)
 		}
 	}
 

@@ -59,8 +59,8 @@ type Vault interface {
 type Served struct {
 	// API contains the additions to the HTTP API of the role "api".
 	API api.Extensions
-	// Backend is served on the public port, behind the gateway if there is one.
-	Backend *Backend
+	// Backends serve the feature's endpoints that have a Backend, by its name.
+	Backends map[string]http.Handler
 	// OnOperationsPort contains handlers for the operations port, by their patterns.
 	OnOperationsPort map[string]http.Handler
 	// Consumers are the feature's consumers that have their own engine.
@@ -72,13 +72,3 @@ type Served struct {
 // Finishing is the name prefix of readiness checks that pass only after Served.Finish. The process does not wait for
 // these checks before it calls that function.
 const Finishing = "after the start: "
-
-// Backend is a handler behind the gateway.
-type Backend struct {
-	// Name identifies the backend in the routes of the gateway.
-	Name    string
-	Handler http.Handler
-	// Paths are those that the handler serves in a process without a gateway. A path that ends in a slash includes all
-	// paths below it.
-	Paths []string
-}

@@ -173,3 +173,21 @@ func IDOfPath(path string) string {
 
 // TagOfPath returns the segment of a path that follows /v1/.
 func TagOfPath(path string) string { return strings.Split(path, "/")[2] }
+
+// RootOfPath returns the beginning of a path that belongs to a single stage or feature: the first segment, or the first
+// two if the first one is shared. It is "" for the path "/".
+func RootOfPath(path string) string {
+	start := 1
+	for _, shared := range []string{"/v1/", "/.well-known/"} {
+		if strings.HasPrefix(path, shared) {
+			start = len(shared)
+		}
+	}
+
+	if len(path) <= start {
+		return ""
+	}
+
+	segment, _, _ := strings.Cut(path[start:], "/")
+	return path[:start+len(segment)]
+}

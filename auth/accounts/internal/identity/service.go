@@ -12,9 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
-// Paths are the prefixes and paths that the Service serves.
-var Paths = []string{"/v1/auth/", "/v1/me", "/v1/users", "/v1/users/", "/.well-known/jwks.json"}
-
 // Service is the http.Handler of the accounts API. It is safe for concurrent use. Run must be running while the Service
 // handles requests. Call Wait after the last request.
 type Service struct {
