@@ -19,7 +19,7 @@ type API struct {
 
 // New returns an API. Its errors wrap event.ErrConfig.
 func New(cfg Config) (*API, error) {
-	a, err := newWithoutDocuments(cfg)
+	a, err := NewWithoutDocuments(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -44,8 +44,9 @@ func (a *API) IsPublicRoute(r *http.Request) bool {
 	return endpoint.Kind == api.Custom && endpoint.Permission == api.Public
 }
 
-// newWithoutDocuments returns an API whose documents are still empty.
-func newWithoutDocuments(cfg Config) (*API, error) {
+// NewWithoutDocuments is like New, but leaves the documents empty. It is for tests that create many APIs, because
+// building the documents takes longer than everything else.
+func NewWithoutDocuments(cfg Config) (*API, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}

@@ -1,9 +1,12 @@
-package api
+package api_test
 
 import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/apitest"
 )
 
 func TestOf(t *testing.T) {
@@ -22,7 +25,7 @@ func TestOf(t *testing.T) {
 		{[]string{"nonsense"}, false},
 		{nil, false},
 	} {
-		got := TraceOf(http.Header{"Traceparent": c.parents})
+		got := api.TraceOf(http.Header{"Traceparent": c.parents})
 		if got.Continued != c.continued || (got.TraceID == id) != c.continued || len(got.TraceID) != 32 ||
 			len(got.Parent) != 55 || strings.Contains(got.Parent, span) ||
 			strings.HasSuffix(got.Parent, "-01") != c.continued {
@@ -39,8 +42,40 @@ func TestOf(t *testing.T) {
 		strings.Repeat("x", 128): strings.Repeat("x", 128),
 		strings.Repeat("x", 129): "",
 	} {
-		if got := TraceOf(http.Header{"X-Request-Id": {value}}).RequestID; got != want {
+		if got := api.TraceOf(http.Header{"X-Request-Id": {value}}).RequestID; got != want {
 			t.Errorf("the request ID %q is taken as %q", value, got)
 		}
+	}
+}
+
+func TestTrace(t *testing.T) {
+	f := apitest.New(t)
+	const id = "0af7651916cd43dd8448eb211c80319c"
+	for name, tc := range map[string]struct {
+		parent    string
+		continued bool
+	}{
+		"continued":       {"00-" + id + "-b7ad6b7169203331-01", true},
+		"a later version": {"01-" + id + "-b7ad6b7169203331-01-more", true},
+		"none":            {"", false},
+		"zero trace":      {"00-00000000000000000000000000000000-b7ad6b7169203331-01", false},
+		"zero span":       {"00-" + id + "-0000000000000000-01", false},
+		"upper case":      {"00-" + strings.ToUpper(id) + "-b7ad6b7169203331-01", false},
+		"version ff":      {"ff-" + id + "-b7ad6b7169203331-01", false},
+		"too long":        {"00-" + id + "-b7ad6b7169203331-01-more", false},
+		"newline":         {"00-" + id + "-b7ad6b7169203331-0\n", false},
+	} {
+		p := f.Do(http.MethodGet, "/nowhere", "", "Traceparent", tc.parent).Problem()
+		if (p.TraceID == id) != tc.continued || strings.Trim(p.TraceID, "0") == "" {
+			t.Errorf("%s: the trace ID is %s", name, p.TraceID)
+		}
+	}
+
+	if got := f.Do(http.MethodGet, "/nowhere", "", "X-Request-Id", "abc-1").Header.Get("X-Request-Id"); got != "abc-1" {
+		t.Errorf("X-Request-Id is %q", got)
+	}
+
+	if got := f.Do(http.MethodGet, "/nowhere", "", "X-Request-Id", "a b").Header.Get("X-Request-Id"); got != "" {
+		t.Errorf("the invalid X-Request-Id %q is accepted", got)
 	}
 }

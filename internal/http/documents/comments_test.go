@@ -1,9 +1,8 @@
-package documents
+package documents_test
 
 import (
 	"bytes"
 	"encoding/json"
-	"flag"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-)
 
-var update = flag.Bool("update", false, "rewrite generated files and golden responses")
+	"github.com/cqrsflow/cqrsflow/internal/testkit/apitest"
+)
 
 // TestCommentsAreCurrent fails if a comment in a schema has changed and comments.json has not.
 func TestCommentsAreCurrent(t *testing.T) {
@@ -48,7 +47,7 @@ func TestCommentsAreCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if *update {
+	if *apitest.Update {
 		if err := os.WriteFile("comments.json", b.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
 		}
