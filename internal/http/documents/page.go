@@ -199,7 +199,7 @@ func statusesOf(op *huma.Operation) []status {
 // curl returns a command line to try the operation with.
 func (b *builder) curl(op *huma.Operation) string {
 	path := strings.NewReplacer("{id}", "ID", "{commandId}", "COMMAND_ID").Replace(op.Path)
-	needsToken := len(op.Security) > 0 && len(op.Security[0]) > 0 // see markPublic
+	needsToken := len(op.Security) > 0 && len(op.Security[0]) > 0 // see addQuery
 	if needsToken {
 		path += ` -H "Authorization: Bearer $access"`
 	}
