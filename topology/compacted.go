@@ -13,19 +13,19 @@ import (
 )
 
 // SchemasTopic returns the name of the topic in which every release of the application records its schemas
-// (docs/format/schemas.md). It has one compacted partition. An empty prefix means DefaultPrefix.
+// (internal/protobuf/evolution/FORMAT.md). It has one compacted partition. An empty prefix means DefaultPrefix.
 func SchemasTopic(prefix string) string {
 	return cmp.Or(prefix, DefaultPrefix) + ".schemas"
 }
 
-// ConsumersTopic returns the name of the topic with the pauses and problems of consumers (docs/format/consumers.md). It
-// has one compacted partition. An empty prefix means DefaultPrefix.
+// ConsumersTopic returns the name of the topic with the pauses and problems of consumers
+// (internal/kafka/consumerstate/FORMAT.md). It has one compacted partition. An empty prefix means DefaultPrefix.
 func ConsumersTopic(prefix string) string {
 	return cmp.Or(prefix, DefaultPrefix) + ".consumers"
 }
 
-// OperationsTopic returns the name of the topic that records the actions of operators (docs/format/operations.md). It
-// has one compacted partition. An empty prefix means DefaultPrefix.
+// OperationsTopic returns the name of the topic that records the actions of operators
+// (internal/kafka/operations/FORMAT.md). It has one compacted partition. An empty prefix means DefaultPrefix.
 func OperationsTopic(prefix string) string {
 	return cmp.Or(prefix, DefaultPrefix) + ".operations"
 }

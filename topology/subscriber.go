@@ -2,7 +2,7 @@ package topology
 
 import "encoding/json"
 
-// SubscriberState is the metadata with which a subscriber commits an offset (docs/format/recoveries.md). A subscriber's
+// SubscriberState is the metadata with which a subscriber commits an offset (FORMAT.md). A subscriber's
 // progress is in PostgreSQL. This summary in Kafka shows whether PostgreSQL has lost some of that progress, and whether
 // the subscriber can continue without it.
 type SubscriberState struct {

@@ -87,7 +87,7 @@ func (a Action) Check() error {
 	return nil
 }
 
-// Operation is a record of the operations topic (docs/format/operations.md).
+// Operation is a record of the operations topic (internal/kafka/operations/FORMAT.md).
 type Operation struct {
 	Action
 	Targets []Target `json:"targets,omitempty"`

@@ -43,7 +43,7 @@ type mark struct {
 // retryAction is the only action that a mark can request.
 const retryAction = "retry"
 
-// format is the version of the format in docs/format/dead-letters.md. Readers reject later versions.
+// format is the version of the format in FORMAT.md. Readers reject later versions.
 const format = 1
 
 // pointerValue is the JSON value of a pointer's record.

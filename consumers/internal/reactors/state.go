@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// reactorState is the value of a reactor's state record (docs/format/dead-letters.md). There is one such record for
+// reactorState is the value of a reactor's state record (FORMAT.md). There is one such record for
 // each log that the reactor reads.
 //
 // Kafka deletes the offsets of a group that has had no members for a week, but it keeps this record. So the record

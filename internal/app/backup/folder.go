@@ -22,7 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
-// formatVersion is the version of the format that docs/format/backup.md describes. Readers reject other versions.
+// formatVersion is the version of the format that docs/format/backup.md describes. Readers reject other versions. The
+// folder testdata/format-2 has a sample.
 const formatVersion = 2
 
 // The files of an increment besides its events.

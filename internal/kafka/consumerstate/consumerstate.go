@@ -1,5 +1,5 @@
 // Package consumerstate stores the pauses and the problems of consumers, and the progress of followed local stores, in
-// a Kafka topic. So all processes see them, including those without PostgreSQL (docs/format/consumers.md).
+// a Kafka topic. So all processes see them, including those without PostgreSQL (FORMAT.md).
 package consumerstate
 
 import (

@@ -1,5 +1,5 @@
 // Package operations stores what operators have asked for in a Kafka topic with one partition, which never expires
-// (docs/format/operations.md). The order of its records decides between concurrent verbs (jobs.Ledger).
+// (FORMAT.md). The order of its records decides between concurrent verbs (jobs.Ledger).
 package operations
 
 import (

@@ -43,7 +43,7 @@ func parseCause(text []byte) (wire.Cause, bool) {
 }
 
 // DeadLetter is a reactor's command in the dead-letter queue. The queue is the ".dead-letters" topic of the command's
-// aggregate type (docs/format/dead-letters.md).
+// aggregate type (consumers/internal/reactors/FORMAT.md).
 type DeadLetter struct {
 	// CommandID, and the reactor and the event of Cause, are stored in the record's key. Aggregate and Partition follow
 	// from the record's topic and partition.

@@ -6,5 +6,5 @@
 // the recorded ones before it starts (check.go). The comparison itself is pure (schema.go, compare.go), so
 // that an application's tests can apply it to records in a file (next.go).
 //
-// docs/adr/0043 explains the rules, and docs/format/schemas.md describes the records.
+// docs/adr/0043 explains the rules, and FORMAT.md describes the records.
 package evolution

@@ -34,7 +34,7 @@ type History struct {
 	Writing func(context.Context) (bool, error)
 }
 
-// Record is a record of the history. docs/format/schemas.md describes both fields.
+// Record is a record of the history. FORMAT.md describes both fields.
 type Record struct {
 	Key   string
 	Value []byte

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/pg"
 )
 
-// Batch contains rows that a backup saves. Its JSON form is durable (docs/format/identity.md).
+// Batch contains rows that a backup saves. Its JSON form is durable (auth/accounts/FORMAT.md).
 type Batch struct {
 	Audit          []SavedChange `json:"audit,omitempty"`
 	SkippedImports []SavedImport `json:"skippedImports,omitempty"`

@@ -1,5 +1,5 @@
 // Package accountfile writes and reads the encrypted file in which a backup saves the accounts
-// (docs/format/identity.md).
+// (auth/accounts/FORMAT.md).
 package accountfile
 
 import (
