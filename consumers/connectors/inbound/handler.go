@@ -28,10 +28,12 @@ type Command[C proto.Message] struct {
 	// differs from the accepted one, or can no longer be compared with it, as after the deduplication window.
 	//
 	// If ID is empty, the record is identified by its position, so a record that was sent twice counts twice.
+	// If the other team sends corrections under the same ID, add the record's revision to it.
 	ID string
 	// Body is the command itself. Required.
 	Body C
 	// Time is when the action happened in the real world. The default is the time at which the command is decided.
+	// Every time in the years 0 to 9999 is accepted, so check that it is plausible.
 	Time time.Time
 	// Metadata is recorded with the command's events. Optional.
 	Metadata event.Metadata
@@ -53,13 +55,15 @@ type Handler struct {
 // record:
 //
 //   - [consumers.ErrSkip]: nothing is sent.
-//   - [consumers.Later] or context.DeadlineExceeded: the record waits, for at most [Spec.RetryFor].
+//   - [consumers.Later], [consumers.RetryAfter] or context.DeadlineExceeded: the record waits, for at most
+//     [Spec.RetryFor].
 //   - [event.ErrUnavailable], or a temporary error of the network or of PostgreSQL: the record waits for as long as it
-//     takes, and never becomes a dead letter.
+//     takes, and never becomes a dead letter. So return such errors as they are, or wrap them with %w. After 100 such
+//     keys in a row, the whole topic pauses until a record is accepted.
 //   - [consumers.DeadLetter], any other error, or a panic: the record becomes a dead letter.
 //
 // If the function returns commands of several types, use proto.Message for C, and pass an empty message of each type as
-// commands. Otherwise omit commands.
+// commands, as in Raw(handle, &depotv1.Scan{}, &depotv1.Dispatch{}). Otherwise omit commands.
 func Raw[C proto.Message](
 	handle func(ctx context.Context, record *kgo.Record) (Command[C], error),
 	commands ...proto.Message,
@@ -99,10 +103,12 @@ func Raw[C proto.Message](
 // any case.
 //
 // A record becomes a dead letter if it has no value, cannot be decoded, or is ambiguous: if it has two members for one
-// field, invalid Unicode, an integer that a float or an interface would round, or 300.00 for an integer.
+// field, invalid Unicode, an integer that a float or an interface would round, or 300.00 for an integer. So use
+// an integer type or json.Number for IDs and amounts, and json.Number if the amounts have decimal places.
 //
 // It also becomes a dead letter if the member for a field is missing, or is null for a type that cannot be nil. To make
-// a field optional, use a pointer, or add omitempty or omitzero to its json tag.
+// a field optional, use a pointer, or add omitempty or omitzero to its json tag. Do that also for the fields that are
+// missing from the records that the function skips.
 func JSON[V any, C proto.Message](
 	handle func(ctx context.Context, record *kgo.Record, value V) (Command[C], error),
 	commands ...proto.Message,

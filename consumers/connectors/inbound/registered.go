@@ -14,6 +14,8 @@ import (
 
 // Registered is like [Raw], but first decodes the record's value with the help of a schema registry. The value is Avro,
 // protobuf or JSON in Confluent's framing. The application needs [registry.Part], and fails to start without it.
+// The ID of the schema can be before the body, or in the header __value_schema_id. The subcommand `inbound produce`
+// adds no such ID, so try the handler with package cqrsflowtest.
 //
 // While the registry is unavailable or rejects the credentials, a record with a new schema waits. A record becomes a
 // dead letter if it has no value, if its schema is unknown or incompatible with the format, or if its body is wrong.

@@ -19,12 +19,18 @@ type Spec struct {
 	// change (see cqrsflow.Removed).
 	Name string
 	// Topic is the name of the topic in Kafka, such as "public.shipments". It must not be one of cqrsflow's own topics.
+	// If Topic changes, or the topic is recreated, publishing continues at the same position, with a warning, so the
+	// new topic lacks the earlier records. To publish all events, use `cqrsflow consumer seek` with --to start.
 	Topic string
 	// BeginAt is where publishing begins in a system in which the outbound topic has never run: consumers.Start
 	// or consumers.End.
 	BeginAt consumers.InitialPosition
 	// On contains the handlers. If several handlers have the same event type, an event causes the records of all of
 	// them, in this order.
+	//
+	// A handler that is added later sees only later events. During a rolling update, the processes of the old release
+	// skip these events, so deploy the handler before they occur. The first handler for an aggregate type or a boundary
+	// is an exception, because BeginAt applies to it.
 	On []Handler
 
 	// Encoding is the encoding of the data of CloudEvents. The default is [JSON].

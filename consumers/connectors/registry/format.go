@@ -16,11 +16,13 @@ import (
 type Format[V any] serde.Format
 
 // ErrOtherType means that a record is not of the Format's type: it has another protobuf message, an Avro record with
-// another name, a JSON Schema with another title, or another type of schema.
+// another name, a JSON Schema with another title, or another type of schema. A JSON record is validated against the
+// Format's schema instead if either schema has no title, or if the writer's schema is a oneOf or an anyOf.
 var ErrOtherType = serde.ErrOtherType
 
 // Decode decodes the value of a record. Call it with the context of an inbound.Raw handler, for a topic that has
-// tombstones or records of several types. For other topics, inbound.Registered is simpler.
+// tombstones or records of several types. For other topics, inbound.Registered is simpler. Create a Format for each
+// type. After [ErrOtherType], try the next Format, or return consumers.ErrSkip.
 //
 // The handler can return the error as it is, which never quotes the record's data:
 //

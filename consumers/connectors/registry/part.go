@@ -29,6 +29,9 @@ import (
 type Config struct {
 	// URL is the base URL of the registry's API, such as "http://registry:8081". The roles "api" and "react" need it.
 	// With the embedded Kafka it is optional, and the topics that use the registry wait without it.
+	//
+	// If the registry has contexts, the schema of an inbound record is looked up in the context of the subject
+	// "<topic>-value". For a topic with other subjects, end the URL with "/contexts/.NAME".
 	URL string `key:"foreign_registry.url" format:"http" help:"Base URL of the registry's API, such as http://registry:8081. The roles 'api' and 'react' need it."`
 	// Username is the user name for basic authentication. By default, requests have no credentials.
 	Username string `key:"foreign_registry.username" help:"User name for the registry."`

@@ -45,7 +45,8 @@ import (
 //
 // A published value gets the ID of the newest version of the subject that has the same names, fields, types and units,
 // or that is a union with such a branch. A value is rejected if it has invalid UTF-8, an invalid uuid, a time of day
-// outside one day, or a number whose whole part would change. Times are truncated to the unit of their type.
+// outside one day, or a number whose whole part would change. Times are truncated to the unit of their type, and
+// fractions are rounded to the precision of a float field.
 func Format[V any](schema string) registry.Format[V] {
 	return registry.Format[V](serde.NewFormat(newCodec(schema, reflect.TypeFor[V]())))
 }

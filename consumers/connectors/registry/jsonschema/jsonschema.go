@@ -26,6 +26,7 @@ import (
 // but each body is validated against this schema. List the members that the application needs as "required". The body
 // is then decoded as by inbound.JSON, but only the schema says what is required. A body becomes a dead letter if it has
 // more than 100 levels, or a number with more than 100 characters or with an exponent of more than three digits.
+// A null and a missing member leave a field zero, so use a pointer if the schema permits them.
 //
 // Only titles are read from the writer's schema. If both schemas have a title, and the titles differ, the record has
 // another type ([registry.ErrOtherType]). Kafka Connect writes the unit of a number as its title, such as
@@ -34,7 +35,8 @@ import (
 // reference that cannot be resolved, the records become dead letters.
 //
 // A published value is encoded by encoding/json, and validated. Its strings must be valid UTF-8. It gets the ID of the
-// newest version of the subject that is the same JSON, apart from white space and the order of members.
+// newest version of the subject that is the same JSON, apart from white space and the order of members. Apicurio
+// Registry 2.3 recognizes a JSON Schema only by keywords such as $schema, so include that keyword to register one.
 func Format[V any](schema string) registry.Format[V] {
 	return registry.Format[V](serde.NewFormat(newCodec(schema, reflect.TypeFor[V]())))
 }
