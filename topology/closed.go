@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// Kafka has no read-only topics, and ACLs are optional. So a topic is closed by a size limit that no command meets
-// (docs/adr/0041).
+// Kafka has no read-only topics, and ACLs are optional. So a topic is closed by a size limit that no command meets. A
+// late sender gets MESSAGE_TOO_LARGE.
 const (
 	maxMessageBytes = "max.message.bytes"
 	// closedMessageBytes admits the marker that ends a transaction, whose batch has 78 bytes. A transaction that a

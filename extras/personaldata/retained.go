@@ -26,7 +26,7 @@ const (
 
 // startDestroyingKeys makes the role "project" destroy the retained keys that have expired.
 func startDestroyingKeys(services *program.Services, store *keystore.Store) {
-	// A destruction cannot be undone, so the clock of PostgreSQL must agree (ADR 26).
+	// A destruction cannot be undone, so the clock of PostgreSQL must agree (see package clock).
 	destroyExpired := func(ctx context.Context) error {
 		now, err := services.Consumers.ReachedTime(ctx)
 		if err != nil {

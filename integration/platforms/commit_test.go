@@ -23,9 +23,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 )
 
-// A partition leader sleeps if the transaction coordinator is busy when the leader registers a partition (ADR 49). The
-// test raises that sleep from 20 ms to 4 s, so that it can count the commands that had to wait for it. A shorter sleep
-// would be ambiguous: on two busy cores, a command that waits for a reactor takes up to 1.7 s without any sleep.
+// A partition leader sleeps if the transaction coordinator is busy when the leader registers a partition (see package
+// txn). The test raises that sleep from 20 ms to 4 s, so that it can count the commands that had to wait for it. A
+// shorter sleep would be ambiguous: on two busy cores, a command that waits for a reactor takes up to 1.7 s without any
+// sleep.
 func TestTransactionsDoNotWaitForTheBackoff(t *testing.T) {
 	const (
 		backoff  = 4 * time.Second

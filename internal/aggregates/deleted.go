@@ -14,7 +14,7 @@ import (
 )
 
 // The state of a deleted stream is a tombstone: the empty state with one unknown field. Because the mark is part of the
-// state, local stores, snapshots, rows and outcomes carry it without knowing about it (docs/adr/0055).
+// state, local stores, snapshots, rows and outcomes carry it without knowing about it (ADR 55).
 //
 // Every Type recognizes a tombstone, even if it is not Deletable. So a rollback does not bring a stream back.
 

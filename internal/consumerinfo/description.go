@@ -1,4 +1,4 @@
-// Package consumerinfo is all that backup, restore, recovery and erasure know of consumers (docs/adr/0065).
+// Package consumerinfo is all that backup, restore, recovery and erasure know of consumers (ADR 65).
 //
 // A consumer of any kind has a [Description]. Those whose work cannot be rebuilt from the log also implement [Effects].
 // A new kind of consumer therefore needs no change in these operations, and internal/codecheck keeps them from naming a
@@ -20,7 +20,7 @@ import (
 type Description struct {
 	Name string
 	Kind Kind
-	// IsNameRecorded is true if releases record the name, so that a rename is detected (docs/adr/0043).
+	// IsNameRecorded is true if releases record the name, so that a rename is detected (ADR 43).
 	IsNameRecorded bool
 	// Service sends the consumer's commands. A generated policy permits it to send the types in Commands.
 	Service  string

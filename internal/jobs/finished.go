@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// FinishedRetention is how long a Finished is kept, unless a million later ones replace it (docs/adr/0130).
+// FinishedRetention is how long a Finished is kept, unless a million later ones replace it.
 const FinishedRetention = 7 * 24 * time.Hour
 
 // FinishedCaveat accompanies every list of finished jobs that people read.

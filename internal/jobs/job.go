@@ -1,4 +1,4 @@
-// Package jobs is the model of unfinished work, and of the operations with which operators change it (docs/adr/0065).
+// Package jobs is the model of unfinished work, and of the operations with which operators change it (ADR 65).
 // It does no I/O.
 //
 // A job is an input that a consumer has read, but not finished. It has these transitions:

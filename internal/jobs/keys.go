@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// FailingKey is a retry key of a subscriber whose calls in one partition are throttled (docs/adr/0065).
+// FailingKey is a retry key of a subscriber whose calls in one partition are throttled (ADR 65).
 type FailingKey struct {
 	Key string
 	// Aggregate, Stream and Reason describe a call that has failed.

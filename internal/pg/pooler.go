@@ -16,8 +16,8 @@ import (
 )
 
 // Pooled reports whether a connection may go through a pooler, such as PgBouncer. Each transaction may then run in
-// another session of the server, so nothing may be left in a session: no prepared statements, settings, locks or LISTEN
-// (ADR 39).
+// another session of the server, so nothing may be left in a session: no prepared statements, settings, locks or
+// LISTEN.
 func Pooled(conn *pgx.Conn) bool {
 	pooled, _ := conn.PgConn().CustomData()[pooledKey].(bool)
 	return pooled

@@ -1,5 +1,9 @@
 // Package zstd replaces github.com/DataDog/zstd, whose C code takes long to compile. It has only the functions that
-// Pebble calls, and implements them in Go. The local stores do not use zstd. See docs/adr/0069.
+// Pebble calls, and implements them in Go. The local stores do not use zstd.
+//
+// The replacement is in go.work, because `go install` refuses a module whose go.mod has one. So each other nested
+// module needs its own go.work. An application that requires cqrsflow cannot use the replacement, so its documented
+// builds set CGO_ENABLED=0. With cgo, the build tag pebblegozstd has the same effect.
 package zstd
 
 import (

@@ -7,7 +7,7 @@ import (
 )
 
 // PermanentPrefix begins a permanent command ID. Once a command with such an ID has appended events, the processor
-// recognizes its repetitions without a time limit (docs/adr/0073). The mark is part of the ID, so signatures, events
+// recognizes its repetitions without a time limit (ADR 73). The mark is part of the ID, so signatures, events
 // and backups contain it.
 const PermanentPrefix = "once:"
 

@@ -3,6 +3,9 @@
 //
 // Only one program exists at a time. Each measurement has new topics, a new database and a new process, and ends with
 // a check of the rows. See benchmarks/README.md.
+//
+// A warm-up ends when the compiler threads are quiet, and not after a fixed time. A backlog is published to a running
+// program, because only a running JVM can be warm.
 package measure
 
 import (

@@ -1,6 +1,6 @@
 // Package admin shows consumers to operators, and carries out their requests: it lists, pauses, moves and
 // forgets consumers, retries and drops their jobs, and manages the versions of read models. Every kind of consumer
-// implements the interface Consumer (docs/adr/0065).
+// implements the interface Consumer (ADR 65).
 //
 // Package httpapi offers these functions over HTTP. The command line calls that API instead of using the stores
 // directly, because the running process holds the locks of embedded stores.

@@ -4,6 +4,13 @@
 //
 // Rows can lag behind the log by any amount, so a row that is due only shows that its stream may be due. Each command
 // names its deadline, and the processor decides the command only if the stream's current state is due.
+//
+// The clocks of the process and of PostgreSQL must agree that a row is due, so one wrong clock can delay work, but
+// cannot start it early.
+//
+// Commands with a future time would have to be found again when a deadline moves. Work that recurs at fixed times is
+// left to the application: a scheduler would need leases, calendars, backups and subcommands, although idempotency keys
+// already make a repeated job harmless.
 package deadline
 
 import (

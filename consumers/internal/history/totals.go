@@ -6,7 +6,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// This file has what a batch stores for readstore.History.Summary, in place of index entries for each event (ADR 129).
+// This file has what a batch stores for readstore.History.Summary, in place of index entries for each event, which
+// would take a quarter of PostgreSQL's time for the history. Each row of counters has one writer, because its key
+// includes the partition. The column that marks the latest events depends on where the batches ended, so `verify`
+// ignores it.
 
 // latestEvents is how many events of each scope a batch adds to the index by time. It is more than a summary shows,
 // because a summary leaves out deleted streams.

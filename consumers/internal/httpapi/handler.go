@@ -3,7 +3,7 @@
 // commands, and the consumers of their events.
 //
 // Read routes.go first. The public port and the operations port serve the same table of routes, and differ only in how
-// they identify the caller (docs/adr/0110).
+// they identify the caller (ADR 110).
 package httpapi
 
 import (

@@ -1,5 +1,5 @@
 // Package jobqueue stores the jobs of subscribers and inbound topics in one table of PostgreSQL, and attempts them
-// (docs/adr/0065). Package jobs has the rules, and package postgres the migrations.
+// (ADR 65). Package jobs has the rules, and package postgres the migrations.
 //
 // The jobs are divided into shards: a partition of a subscriber, or a whole inbound topic. The owner of a shard adds
 // jobs in the transaction that stores its progress (shard.go). Its dispatcher repeats one step: it stores the results
@@ -17,4 +17,8 @@
 //   - A dropped job is never deleted, so its input never gets another job.
 //   - A row of finished_jobs is added only by the statement that deletes a subscriber's job because it is done
 //     (finished.go). No decision depends on that table, so it may lose any row.
+//
+// Finished jobs have their own table, because they would slow down the search for due jobs. Its rows have no event data
+// and no retry key, and it is not backed up. A row for each attempt would add a write before each call, and would still
+// not prove what the other system has done. A permanent record of an effect belongs in an event.
 package jobqueue

@@ -10,7 +10,7 @@ import (
 )
 
 // jobs.KeyHealth decides when a retry key begins to fail. The key's jobs are then throttled, so that a system that is
-// down gets few calls (docs/adr/0065):
+// down gets few calls (ADR 65):
 //
 //   - Each second, the oldest untried jobs get their first attempts, up to the key's concurrency. So jobs that always
 //     fail cannot keep a healthy job from its call.

@@ -1,5 +1,3 @@
-// Package lists implements lists. A list is the built-in projection that any aggregate type can have without custom
-// code. It has one row for each stream, with the current state as computed by the type's decider.
 package lists
 
 import (

@@ -201,8 +201,8 @@ func (x index) createConcurrently(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // qualifiedClauses returns the clauses with the schema of each function, type and operator class. A concurrent build
-// runs outside a transaction, where a pooler permits no search path (ADR 39). The server resolves the names: it indexes
-// an empty copy of the table, in a transaction that is rolled back.
+// runs outside a transaction, where a pooler permits no search path. The server resolves the names: it indexes an empty
+// copy of the table, in a transaction that is rolled back.
 func (x index) qualifiedClauses(ctx context.Context, conn *pgx.Conn) (string, error) {
 	tx, err := conn.Begin(ctx)
 	if err != nil {

@@ -16,15 +16,16 @@
 // If an event cannot be decoded, or the reaction returns an error or panics, the event and all later events of its
 // stream are dead-lettered. For each of these events, the reactor writes a pointer, which is a record with the event's
 // offset. The pointer goes to the aggregate type's dead-letter topic, into the partition with the same number as the
-// event's partition. It is part of the transaction that commits the offset past the event (deadletters.go, pointer.go).
-// When a partition is assigned, its dead letters are restored from that topic, as soon as no former owner can commit
-// any more (restore.go).
+// event's partition. It is part of the transaction that commits the offset past the event (deadletters.go, pointer.go),
+// which a pointer in PostgreSQL could not be. When a partition is assigned, its dead letters are restored from that
+// topic, as soon as no former owner can commit any more (restore.go).
 //
 // To retry or drop dead letters, operators write requests (marks and drops) to the same topic, outside transactions
-// (requests.go). Between batches, the partition's owner reads the requests, reads the remaining events of these
-// streams again, and reacts to them in order. Pointers, marks and records change in one transaction (drain.go). That
-// transaction has no new offset to commit, so it commits the old offset again. That commit makes the transaction fail
-// if the member is no longer in the group (txn.Transaction.Recommit).
+// (requests.go). Only the partition's owner changes pointers, so a running retry cannot undo a drop. Between batches,
+// the partition's owner reads the requests, reads the remaining events of these streams again, and reacts to them in
+// order. Pointers, marks and records change in one transaction (drain.go). That transaction has no new offset to
+// commit, so it commits the old offset again. That commit makes the transaction fail if the member is no longer in the
+// group (txn.Transaction.Recommit).
 //
 // If an outbound topic rejects a record, the whole transaction fails. The reactor finds the responsible events before
 // it aborts the transaction, and dead-letters them when it polls them again (rejected.go).
@@ -34,10 +35,12 @@
 // A command can be refused: its handler may reject it, or during a rolling update, the processor may not know its
 // type yet. The processor then writes the command to the dead-letter topic of the command's aggregate type. For a
 // retry, the reactor derives the command from its event again, with the same ID and a new signature
-// (resend.go). It may do that twice, which does no harm: the processor returns the first outcome for a repeated ID.
-// The reactor refuses if the current code has another command in that place (others.go). Later commands do not wait for
-// a dead-lettered command. Only an operator can send a command again that its handler has rejected, or whose
-// signature the processor could not verify.
+// (resend.go), because signing a stored body would let anyone who can publish act as the reactor. It may do that twice,
+// which does no harm: the processor returns the first outcome for a repeated ID. The reactor refuses if the current
+// code has another command in that place (others.go). Later commands do not wait for a dead-lettered command. Only an
+// operator can send a command again that its handler has rejected, because somebody may have acted on the rejection, or
+// one whose signature the processor could not verify. The dead letter of a rejected command has the code without the
+// message, so it holds no personal data.
 //
 // # Jobs
 //
@@ -50,4 +53,6 @@
 // run, and never uses Config.BeginAt a second time (state.go). If it loses its offsets, it waits until an operator sets
 // new ones (seek.go), without stopping the process. A seek records the events that are read again. Their commands are
 // marked (wire.Command.ReadAgain), and dead and dropped events and commands are left out (dropped.go).
+//
+// FORMAT.md specifies the records of the dead-letter topic.
 package reactors

@@ -17,4 +17,22 @@
 //
 // During a switch, writes to the old version are blocked while the two versions are compared. Readers therefore never
 // see older data than they have seen before.
+//
+// # Why versions are built before a deployment
+//
+// An old process stops at an event that it cannot read. A new process is not ready until its read models are active.
+// And Kubernetes keeps old pods until new pods are ready. Without [Build], the old pods would therefore stand still
+// with their partitions for as long as the rebuild takes, and a rollback would never end.
+//
+//   - `cqrsflow migrate` retires the unfinished version of another release instead of dropping it, because the retired
+//     version tells the processes of that release to wait.
+//   - A new index need only get as far as its active lists, because an old process may be holding them up.
+//   - A read model that returns to the program stays withdrawn until it has caught up, because it has missed erasures.
+//   - A rollback to a version with new dead letters fails, like an upgrade, because a dead letter can hold back an
+//     erasure.
+//   - `projection diff` advances the built version to a snapshot of the active one. A temporary version, as in
+//     `verify`, would read the whole log again, and would not show the rows that are about to be deployed.
+//
+// Readers could instead follow the highest version that any process updates. But that choice flaps while processes
+// restart, and can leave readers on a version that nothing updates.
 package rebuild

@@ -25,6 +25,16 @@
 // the queues fill, so batches grow with the load. While the sink rejects many events, batches are kept small, so that
 // progress is committed (throttle.go).
 //
+// Small batches of several read models share one SQL transaction, because one command would otherwise cause dozens of
+// requests. After a failure, each batch gets its own transaction, and the read model at fault stays out for a while.
+//
+// A read model that joins streams needs the same order in a rebuild as it had live. So an ordered lane merges all
+// partitions by recorded time: it applies an event when every other partition has a later one, or is known to be at its
+// end. A timeout for idle partitions, as in Kafka Streams, would delay every event, and would be wrong whenever a
+// broker is slower.
+//
+// A process stays ready although an active projection fails, because that failure would otherwise stop all processes.
+//
 // # States
 //
 // A worker is a state machine. Its state has four parts, which only the transition methods in state.go change.

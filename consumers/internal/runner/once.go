@@ -19,7 +19,7 @@ import (
 
 // This file decides where a sink with Config.Once continues. Such a sink has effects that cannot be rebuilt, so it may
 // neither skip nor repeat events unnoticed. The stored checkpoint is therefore compared with the state that was
-// committed to the consumer group (topology.SubscriberState). See docs/adr/0007.
+// committed to the consumer group (topology.SubscriberState). See ADR 7.
 
 // OnceSession is the Session of a sink with Config.Once. It stores all events as jobs in Apply, also those that cannot
 // be decoded, and handles them later. So it rejects no event, and DeadLetters only updates the Backlog.

@@ -123,8 +123,8 @@ func (w *worker) enqueue(sub *subscription, records []*kgo.Record, end int64) {
 }
 
 // dropMarkersWithinCommandsLocked returns the records without the markers that lie between two events of one command.
-// The marker of a Kafka transaction can be written while the next transaction writes its events (ADR 49). Everything
-// that reads the queue may then assume that the events of a command are adjacent.
+// The marker of a Kafka transaction can be written while the next transaction writes its events (see package txn).
+// Everything that reads the queue may then assume that the events of a command are adjacent.
 func (w *worker) dropMarkersWithinCommandsLocked(records []*kgo.Record) []*kgo.Record {
 	kept := make([]*kgo.Record, 0, len(records)) // the feed shares the original slice with other runners
 	for _, rec := range records {

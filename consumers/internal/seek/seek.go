@@ -1,5 +1,5 @@
 // Package seek defines an operator's request to move a consumer, and the plan that describes its effect. Each engine
-// moves its own positions (docs/adr/0065).
+// moves its own positions (ADR 65).
 package seek
 
 import (

@@ -23,7 +23,7 @@ import (
 // different progress in each of them, so handled and unread events are now mixed.
 //
 // A checkpoint at the first unread event would repeat all handled events that follow it. The checkpoint is therefore
-// set after the last handled event, and earlier unread events become waiting jobs (docs/adr/0041).
+// set after the last handled event, and earlier unread events become waiting jobs.
 
 // maxUnreadJobs is how many further unread events of a partition become jobs. The former system may have handled them
 // after the backup, and an operator can drop only jobs.

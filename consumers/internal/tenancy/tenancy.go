@@ -5,7 +5,7 @@
 // setting is changed before an event is applied and before a query runs. Row-level security is not enough, because it
 // applies neither to a table's owner nor to a superuser, and most applications connect as one of these roles.
 //
-// Some objects bypass a view, such as a function that is bound to the table. check.sql rejects them (docs/adr/0040).
+// Some objects bypass a view, such as a function that is bound to the table. check.sql rejects them (ADR 40).
 package tenancy
 
 import (

@@ -167,6 +167,8 @@ kafka:
 {{- if has .name (list "gateway" "api") -}}
 {{- $_ := set $config "server" "http://127.0.0.1:8080" -}}
 {{- end -}}
+{{- /* The process waits for servers and topics itself. An init container would need an image with a shell, and would
+not show on /readyz. */ -}}
 {{- $_ := set $config "start_wait" (printf "%ds" (int .root.Values.startWaitSeconds)) -}}
 {{- if and (has "elasticsearch" .role.needs) .root.Values.elasticsearch.urls -}}
 {{- $es := dict "url" .root.Values.elasticsearch.urls -}}

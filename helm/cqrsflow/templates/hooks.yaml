@@ -1,5 +1,9 @@
 {{- /* Helm runs these Jobs before it creates or changes any other object of the revision. So each Job has its own copies
-of the objects that it needs. */ -}}
+of the objects that it needs.
+
+The topics must exist before the other objects, because Helm waits for pods that wait for the topics. The read models are
+not built at an installation, where no old pod could wait for them. No Job migrates the tables: the roles do that
+themselves, under a lock, as they must without Helm. */ -}}
 {{- $full := include "cqrsflow.fullname" . }}
 {{- $roles := include "cqrsflow.roles" . | fromYaml }}
 {{- $migrates := include "cqrsflow.migrates" . }}

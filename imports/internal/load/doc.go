@@ -12,4 +12,14 @@
 // It stores nothing, so it can be killed and repeated at any time. Permanent IDs keep a command from taking effect
 // twice in one stream. The history shows whether a row has taken effect in another stream, or with another command
 // (earlier.go).
+//
+// # How it knows that a chain has ended
+//
+// It reads the commands and events topics, and follows the records with its own correlation IDs. When the processor and
+// the reactors have passed all of them, and no new ones have appeared, the chain has ended. Running the reactors'
+// functions to predict their commands would wait forever if the system ran another release, or had dead-lettered an
+// event. And a live system is never idle as a whole.
+//
+// Two imports with the same name wait for each other's chains. Until a torn transaction has been repaired (ADR 94), the
+// import can take a chain for ended, or miss that a row has taken effect in another stream.
 package load

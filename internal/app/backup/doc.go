@@ -1,5 +1,5 @@
 // Package backup copies the events of a running system to files, and restores them into another system
-// (docs/guides/backup.md, docs/adr/0041).
+// (docs/guides/backup.md).
 //
 // # Terms
 //
@@ -18,8 +18,8 @@
 // common clock:
 //
 //  1. Save the state of features (features.go) and the progress of the consumers that are not transactional
-//     (consumers.go). The commands that they
-//     count as done are therefore in the cut. Then record which commands the processors have decided.
+//     (consumers.go). The commands that they count as done are therefore in the cut. Then record which commands the
+//     processors have decided.
 //  2. Copy the events up to the ends of all partitions. T is the latest recorded time among these events.
 //  3. Copy further events up to T, and repeat until an iteration finds no more. A cause is recorded and committed
 //     before its effect, so the causes of all copied events have now been copied too (cut.go).
@@ -28,8 +28,12 @@
 //  5. If the application has personal data, replace the key file (keys.go). Warn if pending work needs keys that the
 //     file omits (withheld.go).
 //
-// [TakeFinal] closes the commands topics before these steps (final.go). [SaveAccounts] replaces the file of the user
-// accounts after them, and a restore merges that file after the events (accounts.go).
+// A cut at a time up to which all partitions are complete would need a heartbeat from each processor, and a stalled one
+// would stop all backups.
+//
+// [TakeFinal] closes the commands topics before these steps (final.go), because Kafka would otherwise acknowledge
+// commands that nobody decides. [SaveAccounts] replaces the file of the user accounts after them, and a restore merges
+// that file after the events (accounts.go).
 //
 // # Restore
 //
@@ -39,9 +43,9 @@
 // A [Restorer] then reads its source twice, as one sequence of commands in the order of their recorded times
 // (merge.go). The first pass only checks the commands and computes a checksum for each new partition (place.go). The
 // second pass writes them, in Kafka transactions that also contain the progress of the restore (write.go). Each
-// consumer restores its own pending work (resume.go).
-// Finally, the Restorer reads the topics back, compares the checksums, and sets the consumers' offsets (finish.go). No
-// role starts before the restore is complete.
+// consumer restores its own pending work as jobs, which survive a change of the partitions (resume.go). Finally, the
+// Restorer reads the topics back, compares the checksums, and sets the consumers' offsets (finish.go). No role starts
+// before the restore is complete.
 //
 // The operations are written before the events, with their IDs and in their order (operations.go).
 //

@@ -14,7 +14,7 @@ import (
 )
 
 // After an erasure or the deletion of a stream, the system retains the erased keys for the consumers that are behind.
-// The key file omits these keys, because a copy would outlive their retention (docs/adr/0055). A restore therefore
+// The key file omits these keys, because a copy would outlive their retention (ADR 55). A restore therefore
 // cannot give such a consumer the data that it still needs.
 
 // needsWithheldKey reports whether a consumer may need a withheld key for an event. withheld contains the versions of

@@ -1,5 +1,5 @@
 // Package preparer runs the functions of cqrsflow.Prepare. Every part of a process that sends commands passes them
-// through the process's Preparer before it signs them. See docs/adr/0019-a-command-carries-a-signed-principal.md.
+// through the process's Preparer before it signs them. See ADR 19.
 package preparer
 
 import (

@@ -1,7 +1,7 @@
 // Package clock provides the application's time, and checks it against the clock of a server.
 //
 // Any single clock can be wrong, and an action that was taken too early cannot be undone. So a time counts as reached
-// only if both the process and a server have reached it (docs/adr/0026-timed-work-is-derived-from-stored-state.md).
+// only if both the process and a server have reached it.
 package clock
 
 import "time"

@@ -1,4 +1,4 @@
-// Package spill keeps data that may not fit into memory in temporary files (docs/adr/0041).
+// Package spill keeps data that may not fit into memory in temporary files.
 package spill
 
 import "os"

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A loss can take away the evidence that work has been done. So it pauses all consumers with effects (docs/adr/0073).
+// A loss can take away the evidence that work has been done. So it pauses all consumers with effects (ADR 73).
 
 // AfterLoss returns a copy of pauses in which the named consumers are paused because of a loss. loss is a clause, such
 // as "PostgreSQL was lost".

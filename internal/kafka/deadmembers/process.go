@@ -6,12 +6,10 @@
 // removes a member only with proof that the member is dead. The proof is that the member's address, which returned the
 // right nonce earlier, refuses two connections in a row or returns another nonce. A timeout proves nothing. Even a
 // wrong proof does no harm, because the removed process's writes are rejected, and the process joins the group again
-// ([ADR 29]).
+// (ADR 29).
 //
 // Only clients with that client ID take part. The groups must reject the writes of removed members. Transactions that
 // commit offsets do that, and so do stores that compare checkpoints.
-//
-// [ADR 29]: https://github.com/cqrsflow/cqrsflow/blob/main/docs/adr/0029-partitions-leave-dead-and-isolated-processes-early.md
 package deadmembers
 
 import (

@@ -32,7 +32,7 @@ const (
 )
 
 // Watcher ends the connections to brokers that the cluster has dropped, which means that its metadata no longer lists
-// them (ADR 49).
+// them.
 //
 // A broker that is frozen, or whose host has failed, does not close its connections. The cluster elects other leaders
 // after some seconds, but each request to the failed broker waits for its timeout, and the client then tries the same

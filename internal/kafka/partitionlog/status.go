@@ -54,7 +54,7 @@ func (s Status) String() string {
 
 // statusIn returns the status of a record according to a fetch of committed records from the record's offset. It needs
 // only the header of the first batch. In particular, it does not need the transaction's marker, which can lie behind
-// the open records of the next transaction (ADR 49).
+// the open records of the next transaction (see package txn).
 func statusIn(fetched *kmsg.FetchResponseTopicPartition, ref Ref) (Status, error) {
 	raw, _, err := firstBatch(fetched.RecordBatches)
 	if raw == nil || err != nil {

@@ -3,6 +3,10 @@
 //
 // A [Codec] implements one type of schemas. A [Client] fetches and caches the schemas, and classifies errors: only a
 // clear statement of the registry can make a record a dead letter, and every other failure is an outage.
+//
+// A writer's schema is compared with the reader's, and a difference that can change a value is refused, such as swapped
+// field numbers or another unit of time. The schema is not validated, because that would reject many that registries
+// accept. An outbound topic registers nothing by default, because the subject may belong to another team.
 package serde
 
 import (

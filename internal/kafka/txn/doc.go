@@ -33,9 +33,11 @@
 //   - The group coordinator rejects step 3 unless the member and its generation are current (KIP-447). Once it has
 //     accepted the offsets, the partition's next owner waits until the transaction has ended.
 //   - The session does not commit if a partition was revoked after the poll.
-//   - A producer whose requests may still arrive is never used again (ADR 49). It is replaced by a new producer with
+//   - A producer whose requests may still arrive is never used again (late.go). It is replaced by a new producer with
 //     the same transactional ID and a higher epoch. A transaction is aborted in the same way.
 //
-// ADR 49 explains the design of the session. The package also ends transactions that hang ([Hanging], repeat.go, ADR
-// 23), and removes members from a group ([Member], [Remove], ADR 29).
+// Appending without transactions would be faster, but the safety of the log would then depend on a lease.
+//
+// The package also ends transactions that hang ([Hanging], repeat.go), and removes members from a group ([Member],
+// [Remove], ADR 29).
 package txn

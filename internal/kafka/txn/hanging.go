@@ -27,8 +27,9 @@ import (
 // Readers of committed records then stop at the open transaction. Worse, the producer's next transaction joins the open
 // transaction. If the next transaction aborts, the committed records are aborted with it.
 //
-// Hanging reads the coordinator's decision from the transaction log, and writes the missing markers. If Kafka has an
-// authorizer, it must allow ClusterAction or Alter on the cluster, and reading __transaction_state.
+// Hanging reads the coordinator's decision from the transaction log, and writes the missing markers. An abort, which
+// KIP-664 offers to administrators, would be wrong, because callers have been told that their commands were accepted.
+// If Kafka has an authorizer, it must allow ClusterAction or Alter on the cluster, and reading __transaction_state.
 type Hanging struct {
 	// Admin sends the requests. It is required.
 	Admin *kgo.Client

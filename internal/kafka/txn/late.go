@@ -14,8 +14,9 @@ import (
 // With version 1 of the transaction protocol, the brokers treat a late request as part of whichever transaction is
 // open. For example, a late commit ends the next transaction before all its records are written (KAFKA-17754). A late
 // request is harmless within the transaction that sent it, because it only repeats the client's retry. So after a
-// request without a response, the epoch must change before the next transaction (ADR 49). Version 2 changes the epoch
-// anyway (KIP-890), but the session applies the same rule to both versions.
+// request without a response, the epoch must change before the next transaction. Version 2 changes the epoch anyway
+// (KIP-890), but the session applies the same rule to both versions. With version 1, a proxy that repeats a request
+// after its response is not noticed.
 //
 // The zero value is ready to use.
 type requestCounter struct {

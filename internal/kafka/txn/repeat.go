@@ -24,6 +24,9 @@ import (
 // ID in the partitions that lack a marker, and ends it with the same decision as the hanging transaction. The
 // coordinator reports that decision only until the ID is initialized or used again. So only the session that owns the
 // ID repeats a decision: before it initializes the ID, and after a broker was away (see outage.go).
+//
+// This method is weaker. It loses the decision if the process is killed during the empty transaction, and it fails if
+// the producer ID rolls over at that moment.
 
 const (
 	// repeatTimeout is the timeout of the empty transaction, and how long its requests are retried. It is long because

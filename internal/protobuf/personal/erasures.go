@@ -8,7 +8,7 @@ import (
 )
 
 // Erasures contains the times of erasures. The inputs from which the erased data came may be processed again, such as
-// the records of an inbound topic. The command processor then repeats the erasure (docs/adr/0007).
+// the records of an inbound topic. The command processor then repeats the erasure (ADR 7).
 //
 // An erasure is lost if the log may lack its Forgotten events, because the system was restored to an earlier state, or
 // its log lost data.

@@ -1,6 +1,6 @@
 // Package fulltext turns text into search terms, and parses search queries. Texts and queries are analyzed in Go, not
-// by the stores. PostgreSQL and Elasticsearch therefore receive the same terms and return the same matches (ADR 31).
-// The stores only look up terms, count and rank.
+// by the stores. PostgreSQL and Elasticsearch therefore receive the same terms and return the same matches. The stores
+// only look up terms, count and rank.
 package fulltext
 
 import (

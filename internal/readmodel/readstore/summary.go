@@ -52,7 +52,12 @@ type EventHeader struct {
 const beginSummary = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ` + preferOrderedScans
 
 // Summary returns the totals and the latest events of aggregate types, for the tenant in ctx. The number of rows that
-// it reads does not depend on the length of the history (ADR 129).
+// it reads does not depend on the length of the history.
+//
+// Outcomes without events have no counters, because these would have to follow their expiry and their copying between
+// versions. They are counted up to a limit, and are extrapolated from a sample of pages beyond it. The planner's
+// statistics cannot replace the sample, because they are stale after an import, and take the type and the tenant for
+// independent.
 func (h *History) Summary(ctx context.Context, types []*aggregates.Type) (summary Summary, err error) {
 	var scope summaryScope
 	for _, typ := range types {

@@ -14,7 +14,7 @@ import (
 // This file decides which rows a query may return. About a row, a policy may only ask whether the principal is in a
 // relation; Parse rejects other questions. Two rows therefore get the same decision if the principal is in the same
 // relations of both. So the policies are evaluated once for each combination of relations, and the resulting Scope is
-// exact, whatever the policies forbid, negate or combine (docs/adr/0015).
+// exact, whatever the policies forbid, negate or combine (ADR 15).
 
 // Scope returns which rows of a query's read model p may see. The query is "<read model>.read" or "<read
 // model>.history". The scope of an unknown query contains no rows.

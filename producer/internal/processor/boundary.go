@@ -14,7 +14,7 @@ import (
 
 // All streams that a transaction may use have one record key, and are on one partition. So the transaction needs
 // neither locks nor a two-phase commit: the partition's single writer decides the transaction like any other command,
-// except that its events belong to several streams (docs/adr/0040).
+// except that its events belong to several streams (ADR 40).
 
 // target returns the aggregate type that a command is for. If the command cannot be decided on this partition, the type
 // is nil, and the other two results are the code and the message for the outcome.

@@ -39,7 +39,9 @@ func (b *budget) share() int { return int(b.bytes / max(1, b.open.Load())) }
 // immutable, so entries can be returned without copying. It must be used by one goroutine at a time.
 //
 // It does not keep states that the store has inline. Reading such a state again takes a few microseconds. Keeping it
-// costs more, because the garbage collector visits all objects of all cached states in each of its cycles (ADR 118).
+// costs more, because the garbage collector visits all objects of all cached states in each of its cycles, whereas
+// Pebble's own cache contains no pointers. A higher GOGC would also make collections rarer, but needs more memory
+// instead of less.
 type cache struct {
 	budget  *budget
 	used    int // bytes

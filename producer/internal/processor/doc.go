@@ -50,5 +50,5 @@
 //
 // A partition is used by one goroutine at a time: by its follower, by the restoring goroutine, or by its worker.
 //
-// docs/adr/0001 explains why this is sound, and docs/format/records.md describes the records.
+// ADR 1 explains why this is sound, and docs/format/records.md describes the records.
 package processor

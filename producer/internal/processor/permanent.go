@@ -11,7 +11,7 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// A command with a permanent ID appends events at most once (docs/adr/0073). Like any accepted command, it is in the
+// A command with a permanent ID appends events at most once (ADR 73). Like any accepted command, it is in the
 // deduplication window for a while, where its content can be compared. If it has appended events, the store also has a
 // permanent entry for it. A loader derives that entry from the events, so it survives whatever they survive.
 //

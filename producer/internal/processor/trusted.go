@@ -7,8 +7,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
-// A record without the header cqrs-auth belongs to the service of its topic, if the topic is trusted (docs/adr/0112).
-// The application writes that header on each of its own records, so none of them gets the rights of the service.
+// A record without the header cqrs-auth belongs to the service of its topic, if the topic is trusted. The application
+// writes that header on each of its own records, so none of them gets the rights of the service.
+//
+// The encoder of commands writes "cqrs-auth: anonymous" unless it is told to omit the header, so a new sender inside
+// the application is anonymous by default. That value needs no proof, because it only gives up rights. A signature
+// could not replace it: a process without keys cannot sign, and a signed command passes the guards for tenants and
+// internal commands. The Kafka user cannot be the principal, because Kafka does not record who has written a record.
 
 // attributeTo makes the service of a trusted topic the sender of a command. The service has the same limits as one
 // with a key, unless policies are off: the command could then do as much as an anonymous one.

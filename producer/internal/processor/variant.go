@@ -14,7 +14,16 @@ import (
 // A command can get an assignment to a variant in two ways. The HTTP API knows the unit of an experiment, and writes
 // the assignment into the command's header. Other senders, such as webhooks and reactors, do not know the unit. So each
 // stream keeps the latest assignment of its events (store.Head), and while that experiment is sticky, this assignment
-// applies to all commands of the stream, whatever their headers say (ADR 128).
+// applies to all commands of the stream, whatever their headers say.
+//
+// The assignment depends only on the events, so a restore and a follower compute the same value. An experiment with the
+// unit "user" is not sticky, because that unit exists for streams that several users share. A transaction gives its
+// assignment only to its target, because its other streams can belong to other customers. The unit stays in the store
+// and in snapshots after an erasure, as it does in the headers of the events.
+//
+// If each sender passed the unit on instead, one that forgot it would bias the results without an error. The state's
+// owner cannot replace the unit either: not every aggregate has one, an erasure can remove it, and an order from before
+// the experiment would change its price.
 
 // Experiments reports the state of the application's experiments. It must be safe for concurrent use.
 type Experiments interface {

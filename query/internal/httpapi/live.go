@@ -22,7 +22,8 @@ import (
 )
 
 // A live query runs the handler of the ordinary query, so the same policies and the same tenant apply. It runs again
-// when its read model has advanced, and its response is sent if it differs from the previous response (docs/adr/0025).
+// when its read model has advanced, and its response is sent if it differs from the previous response.
+// Matching events against the query's filters instead would need a second query engine.
 // A query of one stream runs again only when that stream has changed.
 // Nothing is queued, so a slow client or a busy server skips results. Package sse manages the connection and the
 // authentication.

@@ -27,7 +27,8 @@ const selectAccessSQL = `SELECT
 	WHERE s.id = $1 AND s.user_id = $2`
 
 // accessRow contains the roles of a user, and every field that checkSessionValid reads, as they are stored in JSON.
-// Times stay texts, because PostgreSQL would round them to microseconds.
+// Times stay texts, because PostgreSQL would round them to microseconds. A new rule about valid sessions must add its
+// fields here, and a case to TestRolesAgreesWithCaller.
 type accessRow struct {
 	userStatus, roles, sessionsEndedAt, sessionKept          string
 	sessionStatus, authenticatedAt, expiresAt, idleExpiresAt string

@@ -1,5 +1,9 @@
 // Package accountfile writes and reads the encrypted file in which a backup saves the accounts
 // (auth/accounts/FORMAT.md).
+//
+// Each backup replaces the file, because an erased user would stay in the increments forever. It is written after the
+// increment, so that a failure does not cost the backup of the events. A restore merges the file with the database and
+// the log, because any of the three can be the oldest. An erasure in one of them wins.
 package accountfile
 
 import (

@@ -1,5 +1,13 @@
 // Package scaffold implements the init subcommand, which writes a new Go module with an aggregate, its tests and a
 // program. The files are generated from the template directory.
+//
+// The module has air as a Go tool, which restarts `dev` after each edit. A watcher of our own would have to handle the
+// ways in which editors save files on each operating system. air adds many modules to the application's go.mod, but
+// none of them is linked into the application.
+//
+// The module also has the file of cqrsflowtest.GoldenVersions, because nothing else would remind a team to create it
+// before the first deployment, and a test with golden states, because `dev` does not demand the new version that
+// production needs.
 package scaffold
 
 import (

@@ -27,4 +27,21 @@
 //
 // If a list has dead-lettered a stream, the stream keeps its stale row and its stale documents, and the list's indexes
 // dead-letter the same events. They retry these events as soon as the list has applied them.
+//
+// # Reasons
+//
+//   - An index of states mirrors rows, because documents that are folded from events would be a second definition of
+//     each state. Change data capture would need another server, and has positions for which no caller can wait.
+//   - A document of an index of events is a pure function of one event, without joins or updates, so a repeated batch
+//     writes the same documents. The function gets no personal data, so it needs no keys, and an erasure has nothing to
+//     remove. Kafka Connect's sink would index the encoded events without upcasters, deletions or tenants.
+//   - Tombstones replace deleted documents, because Elasticsearch forgets the version of a deleted document, and a
+//     frozen process could then write it again. The sink finds the documents of a stream's events with a search,
+//     because only the index knows how many there are.
+//   - A bulk request is not atomic, so the sink withdraws the documents of dead-lettered events. A deletion is applied
+//     at once, and again after the retry.
+//   - The copies of the checkpoints are not in every shard, so only `verify` notices a loss in another one. It does not
+//     compare an index of events, because that would read the whole log again.
+//   - With tenants, a custom search may contain only listed parts, because a list of forbidden parts would soon be
+//     incomplete.
 package indexing

@@ -1,6 +1,6 @@
 -- +goose Up
 
--- The jobs that subscribers have finished (docs/adr/0130). jobs.Finished describes the columns.
+-- The jobs that subscribers have finished. jobs.Finished describes the columns.
 CREATE TABLE finished_jobs (
     -- The table is a ring buffer: when the sequence has wrapped around, each new row replaces the oldest one.
     slot        integer PRIMARY KEY,

@@ -1,4 +1,6 @@
-// Package edits adapts the data of `cqrsflow dev` to a program that has been edited (docs/adr/0069).
+// Package edits adapts the data of `cqrsflow dev` to a program that has been edited. The checks that protect production
+// would stop `dev` after most edits of a schema, and comparing schemas would miss changed handlers. So the computed
+// data is discarded, and the roles start as usual, without a mode for development.
 //
 // # Steps
 //

@@ -12,4 +12,14 @@
 // Each command is decided on the state that was live. The recorded events are folded whatever the variants decide, so a
 // whole batch can be decided together, and the control must repeat what was recorded. With --diverge, a stream's next
 // command waits for the batch that has its previous one.
+//
+// A variant replaces only command handlers. Events and event handlers belong to the aggregate, so each variant can
+// continue the streams of any other.
+//
+// Outcomes record the default variants, because the program that compares can have other defaults than the releases
+// that have decided. Inferring the variant from the decisions would excuse a handler that reads a clock and happens to
+// agree with another variant.
+//
+// A rejected transaction does not record the variants of its steps. So the control need not repeat the live decision of
+// a transaction whose other streams have been assigned.
 package replay

@@ -20,4 +20,17 @@
 //
 // RefreshSession is also accepted when it revokes the session. Callers must therefore check the status in the state
 // before they return a new token.
+//
+// # Why the last token stays valid
+//
+// A reused refresh token ends its session (RFC 9700, 4.14.2). But a phone will eventually lose a response, and come
+// back hours later with the old token. So the last token is accepted until its successor has been presented. Using the
+// access token of the response does not count, because requests only read the session.
+//
+// Within 10 seconds, a retry gets the same successor, because browser tabs present one token at the same time, and
+// store their responses in any order. A later retry gets a new one. Otherwise, a thief and the owner could take turns,
+// and neither would ever present an invalid token.
+//
+// In exchange, a thief with the last token can use the session until the owner refreshes next. And a request that
+// arrives more than 10 seconds after its own retry invalidates the token that the client has stored.
 package session

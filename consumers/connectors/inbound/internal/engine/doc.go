@@ -1,11 +1,11 @@
-// Package engine turns the records of a foreign topic into commands (docs/guides/inbound.md, docs/adr/0050).
+// Package engine turns the records of a foreign topic into commands (docs/guides/inbound.md).
 //
 // # Steps
 //
 // One process at a time has the lease of an inbound topic (engine.go). It runs a session (session.go) with two loops.
 //
 // The intake first compares the stored progress with its copy in a consumer group, with the recoveries of the log, and
-// with the topic (open.go, inspect.go). If they disagree, it waits for an operator (seek.go, docs/adr/0007).
+// with the topic (open.go, inspect.go). If they disagree, it waits for an operator (seek.go, ADR 7).
 //
 // The intake (intake.go) then repeats these steps:
 //
@@ -30,4 +30,13 @@
 //     before the session has checked that.
 //   - An unavailable server never makes a record a dead letter.
 //   - Memory is bounded by the window and by the attempts in progress, however many records wait.
+//
+// # Reasons
+//
+// The topic's owner can add partitions at any time, which moves most keys. So the partitions are always merged by
+// timestamp, and their growth needs no detection. In exchange, one process reads the whole topic, a partition without a
+// leader stalls it, and the order across partitions depends on the clocks of the producers.
+//
+// Command IDs are derived from the records, so the processor's store replaces an inbox table. A dead letter does not
+// block its key, because foreign garbage is rarely repaired. A record that must block can wait instead.
 package engine
