@@ -142,11 +142,21 @@ func (a *App) Migrate(ctx context.Context) error {
 func (a *App) Ready(ctx context.Context) error { return wire.OneCategory(app.Of(a).Ready(ctx)) }
 
 // ServeHTTP implements http.Handler. It responds with 503 until Run has started everything.
+//
+// A live query is one long request, so the server and the middleware in front of the App must allow for that:
+//
+//   - A middleware must not set a timeout on the request, because that would end the live query.
+//   - A wrapper of the http.ResponseWriter needs an Unwrap method, so that each message can be flushed.
+//   - With HTTP/2, set the server's HTTP2.WriteByteTimeout. Otherwise, a client that stops reading is never
+//     disconnected.
+//   - [Config.Authenticate] must check the session itself. A middleware runs only once for the whole live query, so a
+//     value that it has put into the request's context does not show a logout.
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { app.Of(a).ServeHTTP(w, r) }
 
 // Pool returns a pool of connections to the App's PostgreSQL database, for the application's tables and for the SQL
 // views of read models. Policies and tenants do not restrict its statements. The pool has the configuration of
-// cqrsflow's pool, but separate connections. Every call returns the same pool, which the App closes when it stops.
+// cqrsflow's pool, but separate connections, up to pool_max_conns (16 by default). Every call returns the same pool,
+// which the App closes when it stops.
 //
 // Pool waits until the App has started. Errors wrap [event.ErrConfig] if the process has no database, and
 // [event.ErrUnavailable] if the App has stopped.
