@@ -28,18 +28,33 @@ import (
 //
 // The context contains the App ([FromContext]), the sender ([principal.FromContext]) and the tenant
 // ([principal.Tenant]). Queries with this context have the sender's permissions, and queries with context.Background()
-// fail. The context ends after five seconds.
+// fail. To read as the application in the same tenant, pass the principal {Kind: principal.Service, ID: "app"} to
+// [principal.NewContext]. The context ends after five seconds.
 //
 // If the function returns an error, the command has no effect:
 //
 //   - An error from [event.Reject] reaches the sender with its code and message. Over HTTP, the status is 422. But the
-//     retry of an accepted command gets the outcome of that command.
+//     retry of an accepted command gets the outcome of that command. To find that out, the rejected command is
+//     published, unless it is an HTTP request without an idempotency key. It is never carried out, and the history
+//     shows it as invalid, with the code of the rejection.
 //   - After a timeout, a network error or an error that wraps [event.ErrUnavailable], the sender gets
 //     [event.ErrUnavailable], or the status 503.
 //   - Any other error, and a panic, is logged. The sender gets [event.ErrInternal], or the status 500.
 //     The same applies if the function returns nil, but a prepared field breaks its validation rules.
 //
-// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/prepare.md for details.
+// For an inbound topic, the function runs after the handler. A temporary error delays the record, and any other error
+// counts as a rejection. The subcommands publish and import run the function themselves, so its queries need the
+// setting postgres.url there. The lines of an HTTP batch are prepared one after the other, and the lines that remain
+// when the time in "Prefer: wait" has passed get 503. The subcommand compare uses the recorded values, and a preview
+// does not predict the rejection of a prepared command.
+//
+// A CEL rule on a field whose message contains a prepared field can end the validation of the other fields early, so
+// put such rules on the message.
+//
+// If a release adds or removes a mark, old and new processes can refuse each other's commands of that type during the
+// rolling update, and HTTP callers get 503. To avoid this, add a new command type.
+//
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/prepare.md for an example.
 func Prepare[C proto.Message](fill func(ctx context.Context, stream event.StreamID, command C) error) Part {
 	var f preparer.Func
 	var zero C

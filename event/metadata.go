@@ -21,6 +21,10 @@ import (
 // A key has 1 to 32 of the characters A-Z a-z 0-9 . _ -, and is case-sensitive. A value has up to 128 bytes of UTF-8
 // without control characters. There are at most 8 pairs. A nil Metadata is empty.
 //
+// A retry with the same idempotency key and different metadata counts as a repetition, and the events keep the metadata
+// of the accepted attempt. Metadata is the sender's claim: the signature proves that nobody has changed it, not that it
+// is true.
+//
 // Do not modify the Metadata of a command or an event, because several events and goroutines may share the map.
 type Metadata map[string]string
 
