@@ -75,12 +75,18 @@ type AggregateOption struct{ apply func(*catalog.Entry) }
 // The list can be sorted by the times at which streams were created and updated. It can be filtered and sorted by the
 // given fields, and their values can be counted (?facets=). Name the fields as in the schema. They can be strings,
 // numbers, bools, enums, times and money, also inside nested messages ("address.city"). Each field gets an index, so
-// adding a field needs no rebuild. A time that is not set matches no filter. A number or bool that is not set counts as
-// its zero value.
+// adding a field needs no rebuild. Queries by a new field work at once, but are slower until PostgreSQL has created the
+// index, for which it first waits for all older transactions, such as a running pg_dump. A negated filter
+// (?customer.not=) cannot use the index, so on a large list, combine it with another filter.
+//
+// A time that is not set matches no filter. A number, amount or bool that is not set counts as its zero value, so
+// ?maxTotal=20 also matches the rows without an amount, unless you also filter by the currency. There is no filter for
+// an empty string or an unset enum. To find such rows, write a [Query].
 //
 // A filter can have several values, and a stream matches if it has any of them: ?status=open&status=waiting. Repeated
 // strings, enums and integers ("tags", "lines.sku") can be used to filter and count, but not to sort. In the counts
-// (?facets=), a stream adds one to each distinct value that it contains.
+// (?facets=), a stream adds one to each distinct value that it contains. Repeated fields have no ranges. Each filter is
+// checked separately, so filters by "lines.sku" and by "lines.quantity" may match different lines.
 //
 // Policies for the action "tickets.read" decide which rows a caller may see. They can restrict users to the rows to
 // which these users are related (see [decider.Relation]).
@@ -113,6 +119,9 @@ func Search(fields ...string) AggregateOption {
 // A higher version rebuilds the list and its search index next to the old ones. The command processor keeps its
 // snapshots and its local stores. A higher [decider.Version] rebuilds the list, too, whatever the list's version is.
 //
+// If you roll a deployment back, a different change needs a further number, because the rows that were built under the
+// former one may still exist.
+//
 // If n is out of range, or the aggregate has no list, [New] returns an error.
 func ListVersion(n int) AggregateOption {
 	return AggregateOption{func(p *catalog.Entry) { p.Options.Version = &n }}
@@ -141,9 +150,12 @@ func PublicList(personalFields ...string) AggregateOption {
 //
 // The command usually arrives within a second or two after the time. Deadlines are found in the list, which can lag
 // behind. The command's handler is therefore called only if the deadline is still due in the stream's current state.
-// The command's events must clear or change the field. Otherwise the command is rejected with the code
-// "deadline_unchanged". A command that appends no events is sent again within a minute. The "api" role sends the
-// command, with the principal "service:react".
+// A command that is rejected or appends no events is sent again within a minute. The "api" role sends the command, with
+// the principal "service:react".
+//
+// The command's events must clear the field or move it to a later time, because they would otherwise be appended again
+// and again. That time may be in the past, so that a recurring deadline can catch up after an outage, but it must not
+// be the command's RecordedTime. Any other decision with events is rejected with the code "deadline_unchanged".
 func Deadline(field string, command proto.Message) AggregateOption {
 	return AggregateOption{func(p *catalog.Entry) {
 		p.Deadlines = append(p.Deadlines, catalog.Deadline{Field: field, Command: command})
@@ -180,7 +192,8 @@ func Tenants() Part { return program.PartOf(catalog.Entry{Tenants: true}) }
 //
 // Streams and progress are stored under names, so a renamed part would start without its data. An application therefore
 // fails to start if it lacks an aggregate type that has events, or if it lacks one of the other parts and has a new
-// part of the same kind. A rollback needs no declaration. See
+// part of the same kind. A rollback needs no declaration. Two different applications with the same topic prefix see
+// each other's data, so each must declare the parts that it lacks. See
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/schema-evolution.md for how to rename a part.
 func Removed(names ...string) Part { return program.PartOf(catalog.Entry{Removed: names}) }
 

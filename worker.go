@@ -13,6 +13,7 @@ import (
 //
 // run is called when the App is ready, and acts as the service "app". If run returns an error or panics, it is called
 // again after a pause, which grows from a second to a minute. If run returns nil, the worker has finished.
+// Workers also run in the tests of package cqrsflowtest.
 //
 // ctx ends when the App begins to stop. The App waits for 10 s, in which run can still send commands with
 // context.WithoutCancel(ctx). After that, the App stops without the worker, and [App.Run] returns an error that names
