@@ -36,6 +36,7 @@ type Spec struct {
 	// RetryFor makes a failing event wait for at most this time, while other streams continue. Set it if the
 	// handlers call another system. The pause between two attempts doubles from a second to five minutes. If the last
 	// attempt fails, too, the event's stream is dead-lettered. [consumers.Continue] needs RetryFor.
+	// The time counts from the moment at which the subscriber has read the event, and waiting events survive restarts.
 	//
 	// If RetryFor is 0, a failing event is retried until it succeeds, and the subscriber is reported as failing.
 	RetryFor time.Duration
@@ -54,7 +55,8 @@ type Spec struct {
 	// several keys, so that an endpoint that hangs leaves room for the others.
 	KeyConcurrency int
 	// MaxWaiting is the number of waiting events in one partition at which the subscriber stops reading that partition,
-	// so that a general outage does not copy the log to PostgreSQL. The default is 100,000.
+	// so that a general outage does not copy the log to PostgreSQL. The default is 100,000. New events of that
+	// partition then wait in Kafka, whatever their retry key, and none is lost.
 	MaxWaiting int
 
 	// StoresPersonalData declares that the handlers keep personal data in another store. On must then have a handler
