@@ -8,6 +8,10 @@ import "google.golang.org/protobuf/proto"
 //
 // A new version discards existing snapshots and rebuilds the aggregate's list next to the old list.
 // decidertest.GoldenFolds fails if the state changes without a new version.
+//
+// In a deployment without `cqrsflow migrate`, queries read the old list until the new one is complete. If the release
+// also adds a field to the list, or changes one, queries that filter, sort or count by that field get 503 until then,
+// and deadlines on that field are delayed.
 func Version(n uint32) Option {
 	return optionFunc(func(d *definition) { d.typ.Version = n })
 }
