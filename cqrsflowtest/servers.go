@@ -42,7 +42,8 @@ type Servers struct {
 // Start of package cqrsflowtest/containers, or a function that returns the addresses of servers that already run.
 //
 // The system gets a random prefix ([System.Prefix]), so several packages can share the servers. After the tests, MainOn
-// removes the topics, consumer groups, schemas and indexes with that prefix, and nothing else.
+// removes the topics, consumer groups, schemas and indexes with that prefix, and nothing else. A run that is killed
+// cannot clean up, and leaves names that begin with "test".
 func MainOn(m *testing.M, start func(context.Context) (Servers, error), c cqrsflow.Config, parts ...cqrsflow.Part) {
 	current.startServers = start
 	Main(m, c, parts...)

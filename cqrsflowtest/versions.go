@@ -38,8 +38,22 @@ import (
 // After a permitted change, the test fails until you run it with update set to true, which adds the release to the file
 // or creates the file. Commit the file. Even with update, GoldenVersions writes nothing while there are problems.
 //
-// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/testing.md#versions-and-schemas for what to do before
-// the first deployment, and for the changes that this test cannot notice.
+// The test assumes that everything in the file has been deployed and has written events. If that is not so, correct
+// the file, and run the test with update again:
+//
+//   - Before the first deployment, delete the file. Any schema can then change, and all versions can stay at 1.
+//   - Between two deployments, restore the file from the commit that was deployed last. Several edits can then share
+//     one higher version.
+//   - After a merge conflict, keep the lines of both branches. If they contradict each other, for example because both
+//     use the same field number, delete the lines of the branch that has not been deployed.
+//   - After a migration into new topics, delete the file, because it describes the releases of the old topics.
+//
+// `cqrsflow doctor` applies the same checks to the releases that have really run. Unlike this test, it notices a change
+// of tenants or of consistency boundaries, and reports a lower version only as a note, because that may be a rollback.
+// It also permits an incompatible change to an event type without recorded events. In that case, write a new file.
+//
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/testing.md#versions-and-schemas for the changes that
+// this test cannot notice.
 func GoldenVersions(t testing.TB, path string, update bool, parts ...cqrsflow.Part) {
 	t.Helper()
 	if err := checkVersions(path, update, parts); err != nil {
