@@ -12,6 +12,10 @@ import (
 // Its methods accept the spellings of numbers and times that people and spreadsheets use. If a cell has no such value,
 // they return the zero value, and record an error with the line and the column. The import then sends nothing, so the
 // caller need not check for errors. An empty cell is an error for all methods except Has and Text.
+//
+// A number can be written like 2.55, 2,55, 1,234.50, 1.234,50, 1'234, 1 234, -5, 5-, (5), 2.5e3, $5 or 5 €. It is an
+// error if it has another unit (5% or 5 kg), if its column has several currencies, or if a spreadsheet has rounded it
+// (1.23457E+11).
 type Row table.Row
 
 func (r *Row) cells() *table.Row { return (*table.Row)(r) }
@@ -22,7 +26,7 @@ func (r *Row) Has(column string) bool { return r.cells().Has(column) }
 // Text returns the text of a cell.
 func (r *Row) Text(column string) string { return r.cells().Text(column) }
 
-// Int returns a whole number.
+// Int returns a whole number, such as 300 or 300.0. It refuses 300.00 and €300, which are probably in the wrong unit.
 func (r *Row) Int(column string) int64 { return r.cells().Int(column) }
 
 // Int32 is like [Row.Int], and records an error if the number does not fit into 32 bits.
@@ -45,10 +49,16 @@ func (r *Row) Decimal(column string) string { return r.cells().Decimal(column) }
 // Float returns a floating-point number. For money, use [Row.Fixed] or [Row.Decimal].
 func (r *Row) Float(column string) float64 { return r.cells().Float(column) }
 
-// Bool returns a truth value, such as "true", "no" or "1".
+// Bool returns a truth value: "true", "yes", "1", "on" or their opposites, also in German, French and Spanish.
 func (r *Row) Bool(column string) bool { return r.cells().Bool(column) }
 
 // Time returns a time, or the start of a day. Without an offset, it is in UTC, or in the zone of --time-zone.
+//
+// A date can be written like 2010-12-03, 20101203, 3.12.2010, 12/3/2010 or 03-DEC-10, and with English, German, French
+// or Spanish names of months. Serial numbers, Unix times, and two-digit years outside 1970 to 2039 are errors.
+//
+// A time of day can be written like 8:26, 08:26:00.5 or 8:26 PM, optionally with Z, UTC or +01:00. Abbreviations such
+// as CST, and local times that a change of the clocks skips or repeats, are errors.
 func (r *Row) Time(column string) time.Time { return r.cells().Time(column) }
 
 // Number returns the position of the row among the file's data rows, counted from 1.
