@@ -36,8 +36,9 @@ type Config struct {
 	ActiveVersionTimeout time.Duration
 }
 
-// Driver runs a projection in one process, with a runner for each version that the process updates. Create it with New.
-// Its methods are safe for concurrent use.
+// Driver runs a projection in one process, with a runner for each version that the process updates. It has one
+// goroutine, and starts two more for each version, which run its runner and its indexer. Create it with New. Its
+// methods are safe for concurrent use.
 type Driver struct {
 	cfg Config
 	log *slog.Logger

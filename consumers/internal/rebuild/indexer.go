@@ -11,6 +11,7 @@ import (
 // processes. A row costs several times as much once the indexes exist.
 //
 // It has its own goroutine, because creating an index can take hours, and the driver must go on following the versions.
+// That goroutine ends when the version has its indexes.
 type indexer struct {
 	driver  *Driver
 	version int

@@ -17,6 +17,8 @@ import (
 
 // worker owns one partition, from its assignment to its revocation. Its goroutine opens the partition, and then lends
 // the worker to a lane, which applies its batches. state.go contains the worker's states and transitions.
+//
+// While a lane has the worker, only that lane calls the transition methods, so their state needs no lock.
 type worker struct {
 	runner    *Runner
 	partition readmodel.Partition
@@ -53,6 +55,7 @@ type worker struct {
 	attempts         attempts
 	draft
 
+	// mu guards the queue and the status, which feeds and other goroutines also use.
 	mu struct {
 		sync.Mutex
 		// sub fills the queue.

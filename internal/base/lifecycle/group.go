@@ -1,5 +1,9 @@
 // Package lifecycle starts and stops the components of a process, in an order that loses no work, and handles signals.
 // A [Switch] suspends work in between.
+//
+// Each component blocks in a function like Run(ctx) error. A Switch ends the context of its work while the process is
+// isolated or its disk is full, while a consumer is paused, and at a failover of PostgreSQL, and calls the work again
+// afterwards. So drivers, reactors and inbound topics must be able to run more than once.
 package lifecycle
 
 import (

@@ -1,6 +1,9 @@
 // Package usercode calls the application's functions, so that neither a panic nor a function that never returns can
 // stop cqrsflow. It also tells what the result of a consumer's handler means, and removes personal data from errors and
 // panics.
+//
+// Preparers, variants on trial, and the handlers of routes, reactors, subscribers and inbound topics run in goroutines
+// that [Go] starts, so that a caller can leave them behind.
 package usercode
 
 import (

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// LimitByPartition works around a bug in kfake (version of 2026-09-18, "break full" in 01_fetch.go). If a response
+// LimitByPartition works around a bug in kfake (commit 01f206a7e32c, "break full" in 01_fetch.go). If a response
 // reaches the size limit of the whole fetch, the response omits the list of aborted transactions for its last
 // partition, and clients treat the aborted records as committed. LimitByPartition limits each partition to an equal
 // share of that size, and removes the limit on the whole fetch.

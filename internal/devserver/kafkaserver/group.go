@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file works around two bugs in kfake (version of 2026-09-18, groups.go). After either of them, a rebalance can
-// end only at its timeout. Every join restarts that timeout, so members that keep retrying block their group forever.
+// This file works around two bugs in kfake (commit 01f206a7e32c, groups.go). After either of them, a rebalance can end
+// only at its timeout. Every join restarts that timeout, so members that keep retrying block their group forever.
 
 // holdEarlySyncs lets members wait for the leader's assignment before kfake sees their requests. If a member expires or
 // leaves while kfake has its request, it never gets a response, and kfake counts one joining member too few in the next

@@ -45,9 +45,9 @@ type FollowedStore struct {
 // owner reports it.
 func (s FollowedStore) delaysJoining() bool { return !s.Warm && !errors.Is(s.Err, event.ErrCorrupt) }
 
-// follower keeps the store of one partition up to date while no worker of this process owns the partition. It only
-// reads from Kafka. It loads a cut only after all transactions before that cut have ended. So a worker that waits for
-// the store never waits for the transaction of a dead owner, which only that worker can end.
+// follower keeps the store of one partition up to date while no worker of this process owns the partition. It is one
+// goroutine, and only reads from Kafka. It loads a cut only after all transactions before that cut have ended. So a
+// worker that waits for the store never waits for the transaction of a dead owner, which only that worker can end.
 type follower struct {
 	p      *Processor
 	typ    *aggregates.Type

@@ -16,10 +16,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 )
 
-// Each partition has a main store, called its first store. When the partition moves between workers, or between
-// processes that share the directory, the next owner takes over this store. The next owner cannot distinguish a former
-// owner that is slow to close the store from one that hangs. So the next owner restores a second, spare store while it
-// waits, and then uses whichever store is ready sooner.
+// Each partition has a main store, called its first store. A file lock guards each store. When the partition moves
+// between workers, or between processes that share the directory, the next owner takes over this store. The next owner
+// cannot distinguish a former owner that is slow to close the store from one that hangs. So the next owner restores a
+// second, spare store while it waits, and then uses whichever store is ready sooner.
 
 const (
 	// firstStoreTimeout is how long the next owner waits for the first store before it begins with a spare one.

@@ -13,8 +13,8 @@ import (
 )
 
 // Decoding and validating a command needs no state. So in a large batch, a second goroutine does that ahead of the
-// worker. The worker never waits for a result, and repeats whatever has failed. So it is still the worker that reports
-// an invalid command, a panic or a loop.
+// worker, and only reads the records. The worker never waits for a result, and repeats whatever has failed. So it is
+// still the worker that reports an invalid command, a panic or a loop.
 
 const (
 	// minPredecodedCommands is the size of a batch from which the second goroutine saves time.

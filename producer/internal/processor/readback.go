@@ -15,7 +15,7 @@ import (
 var errUnconfirmed = errors.New("the previous transaction could not be confirmed")
 
 // readBack checks in the background that a committed transaction is committed in all its partitions. The check overlaps
-// the work of the next transaction, and callers do not wait for it.
+// the work of the next transaction, and only that transaction's commit waits for it. Callers do not.
 type readBack struct {
 	kafka  *txn.Transaction
 	cancel context.CancelFunc

@@ -23,6 +23,8 @@ import (
 // worker is a member of the group. It collects a batch, decides it, and ends the transaction before it polls again,
 // because ending a transaction commits everything that was polled. With several workers, one can decide while another
 // waits for the brokers.
+//
+// A worker is one goroutine, which owns the stores, caches and overlays of its partitions once they are restored.
 type worker struct {
 	p       *Processor
 	id      string // the start of the transactional IDs
@@ -49,6 +51,8 @@ type worker struct {
 	stuck       atomic.Pointer[kgo.Record]
 	crashMarker crashMarker
 
+	// mu guards the ownership of partitions, and is never held across I/O. Kafka's callbacks take it, so nothing may
+	// wait for a callback while holding it.
 	mu struct {
 		sync.Mutex
 		owned map[topicPartition]*ownedPartition

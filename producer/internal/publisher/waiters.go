@@ -44,7 +44,7 @@ type waiter struct {
 	finished bool
 }
 
-// add registers a waiter. The done callback is called exactly once, when the wait ends.
+// add registers a waiter. The done callback is called exactly once, when the wait ends, without ws.mu.
 func (ws *waiters) add(key waitKey, partition int32, done func(wire.Outcome, error)) *waiter {
 	w := &waiter{key: key, start: time.Now(), partition: partition, done: done, offset: -1}
 	ws.mu.Lock()

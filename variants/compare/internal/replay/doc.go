@@ -5,9 +5,9 @@
 //
 // One goroutine replays each partition, in four steps. First, a join matches commands with their outcomes and events by
 // the offsets of the commands. Second, the events are folded into states, of which only a limited number stays in
-// memory. Third, batches of commands go to one evaluator for each variant. Each evaluator has its own goroutine, which
-// is abandoned if a decision never returns. Fourth, the results are added to the tally of the partition. At the end,
-// the tallies of all partitions are merged into the Report.
+// memory. Third, batches of commands go to one evaluator for each variant. The evaluators take turns. Each has its own
+// goroutine, which is abandoned if a decision never returns, and then owns its batch. Fourth, the results are added to
+// the tally of the partition. At the end, the tallies of all partitions are merged into the Report.
 //
 // Each command is decided on the state that was live. The recorded events are folded whatever the variants decide, so a
 // whole batch can be decided together, and the control must repeat what was recorded. With --diverge, a stream's next

@@ -17,7 +17,8 @@
 //  3. Commit the finished records at the front of the window: one SQL transaction stores the offsets, and a job for
 //     each record that is not done.
 //
-// The dispatcher (jobs.go) attempts the first waiting record of each key that is due.
+// Only the intake changes the window. The dispatcher (jobs.go) attempts the first waiting record of each key that is
+// due. In both loops, a handler that never returns is left behind.
 //
 // # Invariants
 //
