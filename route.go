@@ -20,9 +20,17 @@ import (
 // The response is sent when the handler has returned nil, so it cannot be streamed. Its Content-Type is never guessed:
 // the default is text/plain.
 //
-// If the handler returns an error, the caller gets a problem (RFC 9457) instead. Errors of a [Client] or a [Reader]
-// become the same problems as in the built-in API, and [Problem] creates others. Any other error, or a panic, is logged
-// and becomes a 500 without details.
+// If the handler returns an error, the caller gets a problem (RFC 9457) with a trace ID instead:
+//
+//   - A rejection from a [Client], or event.Reject, becomes 409 with the rejection's code, but without the state. A
+//     command that was denied, in conflict or invalid gets 403, 412 or 422. On a route with [AsService], a denied
+//     command or read gets 500.
+//   - Other errors of a [Client] or a [Reader] become the same problems as in the built-in API, such as 400, 403, 404
+//     or 504 outcome_unknown.
+//   - The result of [Problem] becomes that problem.
+//   - An error of the network, or of an unavailable PostgreSQL or Kafka, becomes 503.
+//   - A time limit of PostgreSQL, such as statement_timeout, becomes 504 query_timeout.
+//   - Any other error, or a panic, is logged and becomes a 500 without details.
 type RouteHandler func(w http.ResponseWriter, r *http.Request, app *App) error
 
 // RouteOption is an option of [Route], such as [Public].
@@ -76,6 +84,9 @@ func AsService(service string) RouteOption {
 
 // RouteTimeout limits the time of a [Route]'s handler. After the timeout, the request's context ends and the caller
 // gets a 504. The default is 20 s, and the maximum is one minute.
+//
+// Routes share the gateway's limit of 512 concurrent requests with queries, so give a handler that calls a slow system
+// a short timeout.
 func RouteTimeout(timeout time.Duration) RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.Timeout = timeout }}
 }
@@ -94,6 +105,9 @@ func RouteSummary(text string) RouteOption {
 // Accepts declares in the API documentation that the body of a request to a [Route] is a T as JSON. T is a protobuf
 // message, in protobuf's JSON format, or any other type that encoding/json supports. The handler still decodes and
 // validates the body. By default, the documentation shows no body. [New] returns an error if the method is GET.
+//
+// Here and in [Returns], a field of a struct is required unless its json tag has omitempty, and the tag doc describes
+// it.
 func Accepts[T any]() RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.Request = reflect.TypeFor[T]() }}
 }

@@ -23,7 +23,17 @@ type Users interface{ string | []string }
 //
 // Policies for commands and queries test a relation with resource.driver == principal, or with
 // resource.editors.contains(principal). The aggregate's list has an indexed column for each relation. Raise
-// cqrsflow.ListVersion when you add, remove or change a relation.
+// cqrsflow.ListVersion when you add, remove or change a relation. The rebuild does not affect callers who may see all
+// rows. Until it is complete, the queries of other callers are slower, and get 503 if their scope contains a new
+// relation, if more than 1,000 rows match, or if a custom query would return a row to which they have lost access.
+//
+// A relation can have any number of users, but commands and row updates get slower with each, so use a role for more
+// than a few hundred. Likewise, a user's queries get slower with each row that is related to the user. An invalid user
+// ID, such as an e-mail address, matches no user and is omitted from the list's column, so validate IDs in your
+// commands.
+//
+// If f panics, commands to the stream are denied, and the list dead-letters the stream, which only callers who may see
+// all rows can then see. Fix the function, and raise cqrsflow.ListVersion.
 //
 // A name has up to 40 lower-case letters, digits and underscores, and must differ from the names of the [Attributes].
 // The names of built-in attributes and columns, such as id, tenant, version and state, are reserved. An aggregate can

@@ -16,7 +16,8 @@ type Envelope struct {
 	Version Version
 	// Type is the full protobuf name of the body, such as "order.v1.OrderPlaced".
 	Type string
-	// Time is when the event happened in the real world.
+	// Time is when the event happened in the real world, which is called its effective time. It equals RecordedTime
+	// unless the command had a time of its own.
 	Time time.Time
 	// RecordedTime is when the event was appended to the log.
 	RecordedTime time.Time
@@ -80,8 +81,9 @@ func (e *Envelope) Target() Address {
 // Key returns the key of the event's stream.
 func (e *Envelope) Key() StreamKey { return e.Address().Key() }
 
-// ID returns the event's ID, "<stream>/<version>", which is unique within an aggregate type and a tenant. For an ID
-// that is unique in the whole system, use [Envelope.IdempotencyKey].
+// ID returns the event's ID, "<stream>/<version>", which is unique within an aggregate type and a tenant. Do not pass
+// it to another system as an idempotency key, because a different event can get the same ID after a restore. Use
+// [Envelope.IdempotencyKey] for that, which is unique in the whole system.
 func (e *Envelope) ID() string { return eventID(string(e.Stream), e.Version) }
 
 func eventID(stream string, v Version) string { return stream + "/" + strconv.FormatInt(int64(v), 10) }

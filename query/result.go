@@ -23,7 +23,8 @@ var (
 	// statement_timeout, or the limit of 15 seconds for any read. Unless the server was overloaded, the same query
 	// will time out again.
 	ErrTimeout = readoptions.ErrTimeout
-	// ErrNotYet means that the stream exists, but not at the requested version or time.
+	// ErrNotYet means that the stream exists, but not at the requested version or time. Over HTTP, the response is 404
+	// with the code not_yet.
 	ErrNotYet = readoptions.ErrNotYet
 )
 

@@ -75,6 +75,19 @@ type Request struct {
 	// caller, so it is safe to add to a statement that runs in Tx:
 	//
 	//	`SELECT id FROM parcels WHERE depot = $1 AND ` + r.Scope
+	//
+	// If the caller may see only some rows, the query fails with status 500 in these cases:
+	//
+	//   - A statement lacks the scope, even if it only reads by the IDs that an earlier statement has returned.
+	//   - An OR bypasses the scope, as in "WHERE a OR b AND scope". Write "WHERE (a OR b) AND scope".
+	//   - The scope is negated, or is only in the ON clause of an outer join, which keeps the rows that do not match.
+	//   - A part of a UNION lacks the scope.
+	//   - A join, a subquery or a window function reads other rows of the view to which the scope applies.
+	//   - A statement returns rows of another view that it does not look up by a column of the restricted rows, as in
+	//     "JOIN scans ON scans.parcel = $1". Write "JOIN scans ON scans.parcel = parcels.id".
+	//   - A statement reads the tables behind the views, or the handler calls Tx.Conn.
+	//
+	// The check reads the text of a statement. It does not look into views or functions that you have created.
 	Scope string
 	// Path contains the variables of the path, by name.
 	Path map[string]string

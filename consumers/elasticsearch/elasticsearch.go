@@ -29,6 +29,15 @@ type Config struct {
 
 // Part adds the elasticsearch feature, with the default configuration and the application's indexes. Elasticsearch is
 // used only if a URL is set.
+//
+// For lists, PostgreSQL still runs the searches that are sorted by a text field, because Elasticsearch does not know
+// the database's collation, and those that filter, sort or count by a uint64 field, because the index has only signed
+// integers. A client that must find its own change in a list can wait for the index in two ways:
+//
+//   - A search with the header Cqrs-After waits up to three seconds. If the index does not include the change by then,
+//     PostgreSQL runs the search, so the client finds its change in either case.
+//   - A command with the header "Cqrs-Wait-For: search" responds when the index includes the change. While the index is
+//     unavailable, paused or being filled, the command waits until its timeout, and then reports "behind".
 func Part(indexes ...Index) cqrsflow.Part { return Config{}.Part(indexes...) }
 
 // Part is like the function [Part], but uses this configuration.

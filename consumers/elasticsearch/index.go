@@ -30,6 +30,10 @@ type Index struct {
 	Version int
 	// Definition is a JSON object with "mappings" and, optionally, "settings", as in Elasticsearch's request to create
 	// an index. The field "cqrsflow" is reserved, and the mappings cannot set "_source" or "_routing".
+	//
+	// The settings may name an ingest pipeline as "default_pipeline". It gets only your documents, and must keep their
+	// field "cqrsflow". A "final_pipeline" also gets the tombstones that stand for removed documents, because
+	// Elasticsearch lets no document skip it. Give its processors the condition "if": "ctx.cqrsflow?.hidden != true".
 	Definition string
 	// Documents is the result of [FromEvents] or [From].
 	Documents Documents

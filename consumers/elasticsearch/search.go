@@ -39,7 +39,11 @@ type Hit[D any] struct {
 
 // Search searches an [Index]. Call it in the handler of a query.Spec whose Model is the index's Name, with the
 // handler's context. body is the request as Elasticsearch documents it, in a form that encoding/json encodes, such as
-// an [Object] or a json.RawMessage. The documents are decoded with encoding/json, too.
+// an [Object] or a json.RawMessage. The documents are decoded with encoding/json, too. Let D be a struct rather than a
+// map, which would also contain the field "cqrsflow" that cqrsflow adds to each document for its own use.
+//
+// query.Request.Tx is nil in such a handler. If it also needs rows of a list, use cqrsflow.Read with
+// cqrsflow.FromContext.
 //
 // If the streams belong to tenants, the search sees only the documents of the caller's tenant. Search then refuses all
 // parts of a request that are not known to respect that limit, such as suggesters and global aggregations.
@@ -49,6 +53,10 @@ type Hit[D any] struct {
 // credentials or the certificate are not accepted. Return it, and the caller gets the matching problem. Any other
 // request that Elasticsearch rejects is a mistake of the handler, whose caller gets status 500, so check the caller's
 // parameters first.
+//
+// Over HTTP, these errors become 503, 504 query_timeout, 422 query_too_large and 500 misconfigured. The 503 names its
+// reason: Elasticsearch is unreachable or overloaded, or the index is turned off, is missing, does not accept writes,
+// or is being filled for the first time.
 func Search[D any](ctx context.Context, body any) (Result[D], error) {
 	request, err := json.Marshal(body)
 	if err != nil {

@@ -45,8 +45,10 @@ func newViewOf[V, S proto.Message](aggregate *decider.Aggregate[S]) viewOf {
 // the stream or one of its joined streams has changed.
 //
 // If the function panics, or Elasticsearch rejects the result, the stream has no document. An event of the stream
-// itself then becomes a dead letter. After an event of a joined stream, the failure is logged instead, so that the
-// other documents are still updated.
+// itself then becomes a dead letter, and the next event of the stream retries the document. After an event of a joined
+// stream, the failure is logged instead, so that the other documents are still updated. The missing document is tried
+// again when its stream or the joined stream changes next. Until then, `cqrsflow consumer list` shows the problem, and
+// the metric cqrsflow_consumer_failing is 1.
 func From[S, V proto.Message](
 	aggregate *decider.Aggregate[S], document func(source *Source, view V) any, joins ...Joiner,
 ) Documents {

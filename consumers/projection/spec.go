@@ -48,6 +48,10 @@ type Spec struct {
 	// required if Apply receives the events of an aggregate type that has personal fields, or is deletable. Such a
 	// handler runs after Apply has got all events up to the handler's event.
 	//
+	// PostgreSQL cannot store the character NUL, so commands that contain it are invalid. If your handlers or older
+	// events can contain it anyway, Apply must pass text through [CleanText], and JSON through [CleanJSON]. With On,
+	// cqrsflow does that for all string arguments.
+	//
 	// If an event can never be applied, Apply should return the result of consumers.DeadLetter. It may return
 	// PostgreSQL's errors unchanged. After consumers.DeadLetter, an error that the data of an event causes, or a panic,
 	// cqrsflow finds the event and dead-letters it. To do so, it calls Apply again with parts of the batch, possibly

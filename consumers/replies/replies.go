@@ -32,6 +32,9 @@ import (
 type Config struct {
 	// Topics contains an entry "SERVICE=TOPIC" for each service that gets replies. Write "TENANT/SERVICE=TOPIC" for a
 	// service whose key belongs to one tenant. On real servers, cqrsflow does not create these topics.
+	//
+	// The role project logs a warning for each service of a trusted topic that has no entry. For this check, it also
+	// needs the setting principal.trusted_topics, which the Helm chart passes to it.
 	Topics []string `key:"replies.topics" help:"Reply topics of services, as SERVICE=TOPIC, or TENANT/SERVICE=TOPIC for the key of one tenant. All processes with the role project or api need the same value."`
 }
 
