@@ -167,6 +167,7 @@ func alternate(programs []*program, rounds int) []*program {
 func (b *bench) record(result results.Result) error {
 	result.Run = b.began
 	result.Brokers = b.servers.brokerCount
+	result.Commit = b.commit
 	result.Environment = b.servers.description
 	return results.Append(b.ResultsFile, result)
 }

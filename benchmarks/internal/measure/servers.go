@@ -112,8 +112,8 @@ func (s *servers) openPostgres(ctx context.Context, cfg Config) (err error) {
 		err = conn.QueryRow(ctx, `SELECT split_part(current_setting('server_version'), ' ', 1) || ' with ' ||
 				string_agg(name || '=' || current_setting(name), ', ')
 			FROM unnest('{shared_buffers, max_wal_size, synchronous_commit, autovacuum}'::text[]) name`).Scan(&settings)
-		s.description = fmt.Sprintf("commit %s; %d cores; replication factor %d; PostgreSQL %s",
-			cfg.commit, runtime.NumCPU(), s.replication, settings)
+		s.description = fmt.Sprintf("%d cores; replication factor %d; PostgreSQL %s",
+			runtime.NumCPU(), s.replication, settings)
 		return err
 	})
 }

@@ -49,6 +49,14 @@ func TestAWarmUpThatHitItsLimitIsShown(t *testing.T) {
 	assert.Contains(t, sample().environments(), "the warm-up of cqrsflow hit its limit")
 }
 
+func TestRunsInTheSameEnvironmentShareARow(t *testing.T) {
+	run := func(part, commit string) results.Result {
+		return results.Result{Figure: results.Figure{Part: part}, Commit: commit, Environment: "2 cores"}
+	}
+	table := figures{run(results.PartBacklog, "a"), run(results.PartKills, "b")}.environments()
+	assert.Equal(t, "| Parts | Environment |\n|---|---|\n| backlog, kills | 2 cores |\n", table)
+}
+
 func TestSnapshotsHaveARatioOfTheirOwn(t *testing.T) {
 	round := func(program string, rate, snapshotSeconds float64) results.Result {
 		figure := results.Figure{Part: results.PartBacklog, Case: results.LatePayments, Program: program, Brokers: 1}

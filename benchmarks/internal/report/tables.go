@@ -262,9 +262,10 @@ func warmUpCell(w results.WarmUp) string {
 	}
 }
 
-// environments shows when and on what the parts were measured, and any settings that were added to a program.
+// environments shows on what the parts were measured, and any settings that were added to a program. Only the file of
+// results has the time and the commit of a run.
 func (f figures) environments() string {
-	describe := func(r results.Result) [2]string {
+	describe := func(r results.Result) string {
 		environment := r.Environment
 		if len(r.Flags) > 0 {
 			environment += "; " + titles[r.Program] + " with `" + strings.Join(r.Flags, " ") + "`"
@@ -273,14 +274,14 @@ func (f figures) environments() string {
 			environment += "; the warm-up of " + titles[r.Program] + " hit its limit"
 		}
 
-		return [2]string{r.Run.Format("2006-01-02"), environment}
+		return environment
 	}
 
-	table := markdown{{"Date", "Parts", "Environment"}}
+	table := markdown{{"Parts", "Environment"}}
 	for _, description := range distinct(f, describe) {
 		same := f.where(func(r results.Result) bool { return describe(r) == description })
 		parts := distinct(same, func(r results.Result) string { return r.Part })
-		table.add(description[0], strings.Join(parts, ", "), description[1])
+		table.add(strings.Join(parts, ", "), description)
 	}
 
 	return table.text()

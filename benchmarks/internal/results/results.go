@@ -61,7 +61,9 @@ type Result struct {
 	Figure
 	// Run is the time at which the command was started.
 	Run time.Time `json:"run"`
-	// Environment describes the commit, the machine and the servers.
+	// Commit describes the source that was measured.
+	Commit string `json:"commit"`
+	// Environment describes the machine and the servers.
 	Environment string `json:"environment"`
 	// Flags are the settings that were added to those of the program.
 	Flags []string `json:"flags,omitempty"`
