@@ -1,8 +1,8 @@
 //go:build integration || full
 
 // Package random_test runs a small bank in two processes, while random traffic, operations and faults overlap. It then
-// checks fourteen laws with code that does not use cqrsflow's engines. docs/concepts/randomized-test.md describes the
-// test, and how to repeat a failure.
+// checks fourteen laws with code that does not use cqrsflow's engines. README.md describes the test, and how to repeat
+// a failure.
 //
 // The files, in the order of a run:
 //
