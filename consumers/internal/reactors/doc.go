@@ -21,8 +21,8 @@
 // topic, as soon as no former owner can commit any more (restore.go).
 //
 // To retry or drop dead letters, operators write requests (marks and drops) to the same topic, outside transactions
-// (requests.go). Only the partition's owner changes pointers, so a running retry cannot undo a drop. Between batches,
-// the partition's owner reads the requests, reads the remaining events of these streams again, and reacts to them in
+// (requests.go). They leave the pointers to the partition's owner, so a running retry cannot undo a drop. Between
+// batches, the owner reads the requests, reads the remaining events of these streams again, and reacts to them in
 // order. Pointers, marks and records change in one transaction (drain.go). That transaction has no new offset to
 // commit, so it commits the old offset again. That commit makes the transaction fail if the member is no longer in the
 // group (txn.Transaction.Recommit).

@@ -33,4 +33,7 @@
 //
 // In exchange, a thief with the last token can use the session until the owner refreshes next. And a request that
 // arrives more than 10 seconds after its own retry invalidates the token that the client has stored.
+//
+// The MAC lets a row store only two hashes, however often it is refreshed. An old key of identity.keys must therefore
+// stay for the idle time of sessions, because it verifies the tokens of idle clients.
 package session
