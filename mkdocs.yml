@@ -27,7 +27,6 @@ extra_css:
 
 hooks:
   - tools/site/links.py
-  - tools/site/ranking.py
 
 # These extensions render lists, code, cautions and the anchors of headings as GitHub does.
 markdown_extensions:
@@ -51,15 +50,11 @@ exclude_docs: |
   /drills/
   /examples/
 
-# adr/README.md lists the decision records.
-not_in_nav: |
-  /adr/0*.md
-
 nav:
   - Home: README.md
-  - Tutorial:
+  - Tutorials:
       - tutorial/pipeline.md
-      - Build a service:
+      - Build a box office:
           - tutorial/first-aggregate.md
           - tutorial/transactions.md
           - tutorial/policies.md
@@ -69,150 +64,96 @@ nav:
           - tutorial/testing.md
           - tutorial/deployment.md
       - Explore the samples:
-          - tutorial/sample-shop.md
-          - tutorial/sample-school.md
-  - The pipeline:
+          - tutorial/samples.md
+          - tutorial/compare.md
+          - tutorial/experiment.md
+  - Guides:
       - Commands:
           - guides/http-api.md
           - guides/kafka-clients.md
-          - guides/trusted-topics.md
           - guides/import.md
-      - Aggregates:
+          - guides/decisions.md
           - guides/transactions.md
           - guides/sagas.md
-          - guides/deadlines.md
           - guides/subscribers.md
-          - guides/long-streams.md
           - guides/schema-evolution.md
-      - PostgreSQL:
+          - guides/testing.md
+      - Queries:
           - guides/lists.md
           - guides/projections.md
-      - Elasticsearch:
           - guides/elasticsearch.md
-      - Queries:
-          - guides/temporal-queries.md
-          - guides/live.md
-      - Testing:
-          - guides/testing.md
-      - Deploying:
+          - guides/history.md
+      - Access:
+          - guides/gateway.md
+          - guides/routes.md
+          - guides/accounts.md
+          - guides/oidc.md
+          - guides/service-authentication.md
+          - guides/policies.md
+      - Extras:
+          - guides/tenants.md
+          - guides/personal-data.md
+          - guides/external-topics.md
+          - guides/embedding.md
+      - Operations:
           - guides/deploy.md
           - guides/kubernetes.md
           - guides/upgrades.md
-          - guides/monitoring.md
           - guides/scaling.md
+          - guides/monitoring.md
           - guides/backup.md
-          - guides/disaster-recovery.md
-  - Around the pipeline:
-      - Gateway:
-          - guides/gateway.md
-          - guides/existing-service.md
-          - guides/routes.md
-          - guides/public-endpoint.md
-      - Authentication:
-          - guides/accounts.md
-          - guides/account-mails.md
-          - guides/importing-users.md
-          - guides/oidc.md
-          - guides/service-keys.md
-      - Permissions:
-          - guides/policies.md
-          - guides/relations.md
-      - Comparisons:
-          - tutorial/compare.md
-          - reference/compare.md
-          - reference/projection-diff.md
-          - tutorial/experiment.md
-          - reference/experiments.md
-  - Extras:
-      - Optional features:
-          - guides/console.md
-          - guides/tenants.md
-          - guides/personal-data.md
-          - guides/personal-data-keys.md
-          - guides/deleting-streams.md
-          - guides/metadata.md
-          - guides/prepare.md
-          - guides/workers.md
-          - guides/embedding.md
-      - Other systems:
-          - guides/webhooks.md
-          - guides/inbound.md
-          - guides/outbound.md
-          - guides/readers.md
-          - guides/migrating-from-a-table.md
-      - Changing a running system:
-          - guides/correcting-events.md
-          - guides/splitting-an-event.md
-          - guides/splitting-an-aggregate.md
-          - guides/more-partitions.md
-      - Operations:
-          - guides/platforms.md
-          - guides/verify.md
-      - Runbooks:
-          - runbook/README.md
-          - runbook/failed-work.md
-          - runbook/losses.md
-          - runbook/caused-commands-refused.md
-          - runbook/commands-timed-out.md
-          - runbook/decider-panics.md
-          - runbook/disk-full.md
-          - runbook/foreign-records.md
-          - runbook/gateway.md
-          - runbook/limits-fall-back.md
-          - runbook/torn-transaction.md
-          - runbook/mails-fail.md
-          - runbook/missing-keys.md
-          - runbook/no-pods.md
-          - runbook/not-ready.md
-          - runbook/poison-command.md
-          - runbook/projection-behind.md
-          - runbook/restores-slow.md
-          - runbook/store-cold.md
-          - runbook/topic-expires.md
-          - runbook/transactions-abort.md
-          - runbook/worker-fails.md
   - Concepts:
       - concepts/architecture.md
-      - concepts/outcomes.md
       - concepts/guarantees.md
       - concepts/idempotency.md
-      - concepts/ordering.md
-      - concepts/consumers.md
-      - concepts/failover.md
       - concepts/durability.md
       - concepts/why-kafka.md
-      - concepts/objections.md
-      - concepts/authentication.md
-      - concepts/personal-data.md
-      - concepts/randomized-test.md
-      - adr/README.md
+  - Runbooks:
+      - runbook/README.md
+      - runbook/failed-work.md
+      - runbook/losses.md
+      - runbook/caused-commands-refused.md
+      - runbook/commands-timed-out.md
+      - runbook/decider-panics.md
+      - runbook/disk-full.md
+      - runbook/foreign-records.md
+      - runbook/gateway.md
+      - runbook/limits-fall-back.md
+      - runbook/mails-fail.md
+      - runbook/missing-keys.md
+      - runbook/no-pods.md
+      - runbook/not-ready.md
+      - runbook/poison-command.md
+      - runbook/projection-behind.md
+      - runbook/restores-slow.md
+      - runbook/store-cold.md
+      - runbook/topic-expires.md
+      - runbook/torn-transaction.md
+      - runbook/transactions-abort.md
+      - runbook/worker-fails.md
   - Reference:
       - reference/cli.md
       - reference/configuration.md
       - reference/metrics.md
       - reference/kafka-requests.md
-      - reference/limits.md
-      - reference/compatibility.md
-      - reference/glossary.md
-      - reference/security.md
       - reference/gateway.md
       - reference/personal-data.md
+      - reference/compare.md
+      - reference/projection-diff.md
+      - reference/experiments.md
+      - reference/limits.md
+      - reference/compatibility.md
+      - reference/security.md
+      - reference/glossary.md
       - performance.md
       - Formats:
           - format/README.md
-          - format/assignment.md
-          - format/backup.md
-          - format/consumers.md
-          - format/operations.md
-          - format/identity.md
+          - format/records.md
+          - format/principal.md
+          - format/sql.md
+          - format/search.md
           - format/inbound.md
           - format/outbound.md
-          - format/dead-letters.md
           - format/personal-data.md
-          - format/principal.md
-          - format/records.md
-          - format/recoveries.md
-          - format/schemas.md
-          - format/search.md
-          - format/sql.md
-          - format/topology.md
+          - format/backup.md
+          - format/assignment.md
