@@ -51,13 +51,14 @@ type Config struct {
 	// processes need the same keys. They are required, unless Kafka is embedded or PolicyMode is "off".
 	PrincipalKeys string `key:"principal.keys"`
 	// ServiceKeys are the keys with which other services sign the commands that they publish to Kafka. See
-	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md for the format. Only processes with
-	// the role "command" need them. Optional.
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-authentication.md for the format. Only
+	// processes with the role "command" need them. Optional.
 	ServiceKeys string `key:"principal.service_keys"`
 	// TrustedTopics names the services to which the unsigned records of commands topics belong, such as
 	// "order;service=billing;roles=clerk". Kafka's ACLs must then decide who may write to these topics. See
-	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/trusted-topics.md. Only processes with the role
-	// "command" need it. By default, no topic is trusted.
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-authentication.md#trust-a-topic. The role
+	// "command" needs it, and the role "project" reads it to warn of services without a reply topic. By default, no
+	// topic is trusted.
 	TrustedTopics string `key:"principal.trusted_topics"`
 	// PolicyMode is "enforce" (the default) or "off", which permits every authenticated caller to do everything.
 	PolicyMode string `key:"policy.mode"`
@@ -148,8 +149,8 @@ type Config struct {
 }
 
 // SchemaRegistryConfig configures a schema registry with Confluent's API, for consumers that look up schemas there (see
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/readers.md). Fields that are not set get their values in
-// the same way as in [Config].
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/kafka-clients.md#use-a-schema-registry). Fields that are
+// not set get their values in the same way as in [Config].
 type SchemaRegistryConfig struct {
 	// URL is the base URL of the registry's API, such as "http://registry:8081". Without a URL, no registry is used.
 	URL string `key:"schema_registry.url"`

@@ -53,7 +53,7 @@ import (
 // If a release adds or removes a mark, old and new processes can refuse each other's commands of that type during the
 // rolling update, and HTTP callers get 503. To avoid this, add a new command type.
 //
-// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/prepare.md for an example.
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/decisions.md#use-external-data for an example.
 func Prepare[C proto.Message](fill func(ctx context.Context, stream event.StreamID, command C) error) Part {
 	var f preparer.Func
 	var zero C

@@ -86,7 +86,7 @@ func (c *backupCmd) Run(env *cmdline.Env) error {
 	})
 	if err == nil && c.Final && len(latest.Warnings) > 0 {
 		return errors.New("do not migrate with this increment, because a restore would lose unfinished work: " +
-			"follow the warnings, and repeat the backup (docs/guides/more-partitions.md)")
+			"follow the warnings, and repeat the backup (docs/guides/scaling.md#change-the-number-of-partitions)")
 	}
 
 	return err

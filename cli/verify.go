@@ -370,7 +370,7 @@ func (v *verifier) conclude() error {
 	switch {
 	case v.result.isLogInDoubt():
 		fmt.Fprintln(advice, "The log itself may have lost or changed records, so the read models were not compared. "+
-			"Do not rebuild anything: the history may be the only evidence. See docs/guides/verify.md.")
+			"Do not rebuild anything: the history may be the only evidence. See docs/guides/backup.md#verify-the-data.")
 	case len(repairable) == 0 && !v.result.hasDifferentStreams(): // A rebuild would change nothing.
 	case v.result.Logs == nil || len(repairable) == 0:
 		fmt.Fprintln(advice, "Before you rebuild anything, check the log itself with `cqrsflow verify`.")

@@ -4,7 +4,8 @@
 // Each kind of consumer has a package below this one: projection, elasticsearch (search indexes), reactor,
 // subscriber, outbound and inbound. Lists and deadlines are options of cqrsflow.Aggregate. Operators list
 // and pause all of them with `cqrsflow consumer`, and can move reactors, subscribers, and inbound and outbound topics.
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/consumers.md compares the kinds.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/architecture.md#what-all-consumers-have-in-common
+// compares the kinds.
 //
 // # Errors
 //

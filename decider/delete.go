@@ -47,7 +47,7 @@ func Deletable() Option {
 //     days.
 //   - Outbound topics, and whatever subscribers have copied, keep their data until you remove it.
 //
-// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/deleting-streams.md.
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/decisions.md#delete-a-stream.
 func Delete() *Deleted { return &Deleted{} }
 
 // addDeletion adds the event that deletes a stream, if the aggregate is deletable.

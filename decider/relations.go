@@ -37,7 +37,8 @@ type Users interface{ string | []string }
 //
 // A name has up to 40 lower-case letters, digits and underscores, and must differ from the names of the [Attributes].
 // The names of built-in attributes and columns, such as id, tenant, version and state, are reserved. An aggregate can
-// have up to 8 relations. https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/relations.md is the guide.
+// have up to 8 relations. https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/policies.md#relations is the
+// guide.
 func Relation[S proto.Message, U Users](name string, f func(state S) U) Option {
 	return optionFunc(func(d *definition) {
 		var state S

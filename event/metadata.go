@@ -16,7 +16,7 @@ import (
 // Metadata describes the circumstances of a command, such as the sales channel or the ID of a request. The sender sets
 // it, the command's events get a copy, and reactors pass it on to their commands. Command handlers and policies do not
 // receive it, so it never affects a decision. See
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/metadata.md.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/decisions.md#record-metadata.
 //
 // A key has 1 to 32 of the characters A-Z a-z 0-9 . _ -, and is case-sensitive. A value has up to 128 bytes of UTF-8
 // without control characters. There are at most 8 pairs. A nil Metadata is empty.

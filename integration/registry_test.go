@@ -20,7 +20,8 @@ import (
 )
 
 // The programs in docs/examples/registry read the shop's events with deserializers that look for the ID of a schema:
-// Confluent's for Python in a header, and Apicurio's for Java in the body. docs/guides/readers.md explains them.
+// Confluent's for Python in a header, and Apicurio's for Java in the body. docs/guides/kafka-clients.md#read-events
+// explains them.
 //
 // CQRSFLOW_SERVERS is a folder with a program registry.sh, which runs an Apicurio Registry on a port.
 func TestSchemaRegistry(t *testing.T) {

@@ -28,7 +28,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// The publishers in docs/examples/publisher send commands with a service key, as docs/guides/service-keys.md explains.
+// The publishers in docs/examples/publisher send commands with a service key, as docs/guides/service-authentication.md
+// explains.
 func TestServiceKeyPublishers(t *testing.T) {
 	testmode.RequireFull(t)
 	serviceKey := "billing-1:" + base64.StdEncoding.EncodeToString([]byte("only the service billing has this"))

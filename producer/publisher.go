@@ -29,9 +29,9 @@ type PublisherConfig struct {
 	Aggregates []string
 	// ServiceKey signs the commands. It has the form "<id>:<base64 of at least 32 bytes>". The application's setting
 	// principal.service_keys gives the key its service, roles and tenant (see
-	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md). If ServiceKey is empty, commands are
-	// not signed. They then belong to the service that the application's setting principal.trusted_topics names for
-	// their topic, or else are anonymous.
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-authentication.md). If ServiceKey is empty,
+	// commands are not signed. They then belong to the service that the application's setting principal.trusted_topics
+	// names for their topic, or else are anonymous.
 	ServiceKey string
 	// ReplyTopic is the service's topic in the application's setting replies.topics. The publisher then reads only that
 	// topic, so results have no state and no events, and [Client.Await] fails. Anonymous commands get no replies, so it

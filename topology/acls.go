@@ -155,7 +155,7 @@ func (t *Topology) prefixPatternArgs() string {
 // HangingTransactionsNote is the message for operators if CanEndHangingTransactions returns false.
 const HangingTransactionsNote = "a hanging transaction, which is rare, can be ended only by the process that ran " +
 	"it or by an administrator; to let every process end it, grant Read on the topics __transaction_state and " +
-	"__consumer_offsets, and Alter on the cluster (docs/guides/platforms.md)"
+	"__consumer_offsets, and Alter on the cluster (docs/guides/deploy.md#permissions-in-kafka)"
 
 // CanEndHangingTransactions reports whether the Kafka user may end hanging transactions. It returns true if the
 // permissions cannot be determined.

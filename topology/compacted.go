@@ -13,7 +13,7 @@ import (
 )
 
 // SchemasTopic returns the name of the topic in which every release of the application records its schemas
-// (internal/protobuf/evolution/FORMAT.md). It has one compacted partition. An empty prefix means DefaultPrefix.
+// (internal/kafka/evolution/FORMAT.md). It has one compacted partition. An empty prefix means DefaultPrefix.
 func SchemasTopic(prefix string) string {
 	return cmp.Or(prefix, DefaultPrefix) + ".schemas"
 }

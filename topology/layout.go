@@ -53,7 +53,7 @@ func (l Layout) types(name string) []string {
 
 // migrationHint ends the description of a layout that differs from the recorded one.
 const migrationHint = "to change that, migrate the events to another prefix: `cqrsflow backup` with the old " +
-	"program, `cqrsflow restore` with this one (docs/guides/more-partitions.md)"
+	"program, `cqrsflow restore` with this one (docs/guides/scaling.md#change-the-number-of-partitions)"
 
 // checkLayouts returns an error that wraps event.ErrConfig if the layout of a log conflicts with the recorded layouts.
 func (o *observed) checkLayouts(names []string) error {

@@ -232,7 +232,8 @@ func (o *observed) partitions(aggregate string, topics Topics) (count int32, pro
 	if r := o.recorded[aggregate]; r != nil && r.Partitions != count {
 		return 0, fmt.Sprintf("the topics of %s have %d partitions, but %d were recorded when they were created, so "+
 			"streams would be looked up in the wrong partition; "+
-			"changing the number requires a migration to new topics (docs/guides/more-partitions.md)",
+			"changing the number requires a migration to new topics "+
+			"(docs/guides/scaling.md#change-the-number-of-partitions)",
 			aggregate, count, r.Partitions)
 	}
 

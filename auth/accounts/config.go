@@ -46,7 +46,7 @@ type Config struct {
 	MailFrom string `key:"identity.mail_from" dev:"cqrsflow dev <dev@example.com>" help:"Sender of mails, such as Shop <shop@example.com>."`
 	// MailTemplates is a folder with the application's own mail texts, in files such as "register.de.txt". They are
 	// read and checked at the start. If it is empty, the mails have the built-in English texts.
-	MailTemplates string `key:"identity.mail_templates" format:"path" help:"Folder with your own mail texts, in files such as register.de.txt: docs/guides/account-mails.md. Read at the start."`
+	MailTemplates string `key:"identity.mail_templates" format:"path" help:"Folder with your own mail texts, in files such as register.de.txt: docs/guides/accounts.md#customize-the-e-mails. Read at the start."`
 	// MailLanguage is the language of mails to users whose language is unknown or has no text. The default is "en".
 	MailLanguage string `key:"identity.mail_language" default:"en" help:"Language of mails to users whose language is unknown or has no text, such as de or pt-BR."`
 	// Outbox is a folder to which mails are written instead of being sent.

@@ -4,7 +4,8 @@
 //
 // A reply is delivered at least once. A command that has neither a valid signature nor a trusted topic gets no reply,
 // because its sender is not known.
-// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md.
+// See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-authentication.md#give-the-service-a-reply-topic.
 package replies
 
 import (

@@ -1,7 +1,7 @@
 // Package school is a course-booking service for many organisations. It shows rules over several streams without a
 // saga: a course has a capacity, a student takes at most three courses and has a unique e-mail address, invoices have
-// numbers without gaps, and transfers between wallets lose nothing. docs/tutorial/sample-school.md shows it, and
-// cmd/school runs it.
+// numbers without gaps, and transfers between wallets lose nothing. docs/tutorial/samples.md#the-sample-school shows
+// it, and cmd/school runs it.
 package school
 
 import (

@@ -12,7 +12,7 @@ import (
 const maxTeachers = 10
 
 // teaching adds teachers to [Courses]. The policies in school.cedar use the relation "teachers", so that teachers see
-// and manage only their own courses. docs/guides/relations.md explains relations.
+// and manage only their own courses. docs/guides/policies.md#relations explains relations.
 var teaching = []decider.Option{
 	decider.Relation("teachers", (*schoolv1.Course).GetTeachers),
 	decider.Handle(addTeacher, decider.Example(`{"teacher": "teacher-grace"}`)),

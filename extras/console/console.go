@@ -1,7 +1,7 @@
 // Package console is the web console, at /console: streams with their events and past states, lists and full-text
 // search, forms for commands, consumer lag, the dead-letter queue, users and experiments. The console keeps its tokens
 // in an encrypted cookie, and has neither storage nor permissions of its own: every page shows the data that the HTTP
-// API returns to the user. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/console.md.
+// API returns to the user. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/monitoring.md#the-console.
 //
 // Users log in with an account (package accounts) or with a provider (package oidc), or [cqrsflow.Config.Authenticate]
 // identifies them. An application with its own router must route requests for "/console/" to the App. With the accounts
@@ -52,7 +52,7 @@ func (c Config) Part() cqrsflow.Part {
 			Title:  "Console",
 			Struct: c,
 			About: "The web console at /console (console.Part), in the role 'gateway' or, in an application without " +
-				"one, 'api': docs/guides/console.md.",
+				"one, 'api': docs/guides/monitoring.md#the-console.",
 		},
 	})
 }

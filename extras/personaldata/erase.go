@@ -369,7 +369,8 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 		typ, known := a.Program.Lookup(stream.Aggregate)
 		if !known || !typ.Personal {
 			forget.failure = "this release lacks its aggregate type, or all marks of that type; erase with a release " +
-				"that has them, or migrate the log without the type (docs/guides/more-partitions.md)"
+				"that has them, or migrate the log without the type " +
+				"(docs/guides/scaling.md#change-the-number-of-partitions)"
 			continue
 		}
 

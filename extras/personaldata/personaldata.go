@@ -10,8 +10,8 @@
 //
 // Marked fields are encrypted in the events topic, in the history and in backups. Handlers, lists, search and
 // projections get clear text. The keys are in PostgreSQL, and cannot be rebuilt from the log, so they need backups.
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/personal-data.md is the guide, and
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/personal-data.md lists the data that cannot be erased.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/personal-data.md is the guide, and lists the data that
+// cannot be erased.
 package personaldata
 
 import (

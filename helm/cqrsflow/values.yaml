@@ -90,11 +90,12 @@ principals:
   existingSecret: ""
   # Key under which that Secret contains the keys.
   keysKey: keys
-  # Key under which that Secret contains the keys of other services (docs/guides/service-keys.md). Only pods that run
-  # the role command get them. If empty, there are no such keys.
+  # Key under which that Secret contains the keys of other services
+  # (docs/guides/service-authentication.md#sign-commands-with-a-service-key). Only pods that run the role command get them. If empty, there
+  # are no such keys.
   serviceKeysKey: ""
   # Commands topics whose unsigned records belong to a service, such as "order;service=billing;roles=clerk". Kafka's
-  # ACLs must decide who may write to them (docs/guides/trusted-topics.md).
+  # ACLs must decide who may write to them (docs/guides/service-authentication.md#trust-a-topic).
   trustedTopics: []
 
 # Authorization: docs/guides/policies.md.
@@ -135,7 +136,7 @@ identity:
   # Language of mails to users whose language is unknown or has no text, such as de or pt-BR.
   mailLanguage: en
   mailTemplates:
-    # Your own mail texts, by file name such as register.de.txt: docs/guides/account-mails.md. A change restarts the
+    # Your own mail texts, by file name such as register.de.txt: docs/guides/accounts.md#customize-the-e-mails. A change restarts the
     # role identity.
     files: {}
     # A ConfigMap with such files, instead of files. After a change, restart the role identity yourself.
@@ -163,14 +164,14 @@ oidc:
   providers: {}
 
 console:
-  # Secret with the keys that encrypt the console's cookies (docs/guides/console.md). It turns the console on, at /console, in
-  # the pods of the role gateway.
+  # Secret with the keys that encrypt the console's cookies (docs/guides/monitoring.md#the-console). It turns the console on, at /console,
+  # in the pods of the role gateway.
   existingSecret: ""
   # Key under which that Secret contains the keys.
   keysKey: keys
 
 personalData:
-  # Secret with the wrapping keys of personal data (docs/guides/personal-data-keys.md). Set it if, and only if, the program has
+  # Secret with the wrapping keys of personal data (docs/guides/personal-data.md#set-up-the-keys). Set it if, and only if, the program has
   # personaldata.Part. The roles command, react, project and api then get the keys and access to PostgreSQL.
   existingSecret: ""
   # Key under which that Secret contains the keys.

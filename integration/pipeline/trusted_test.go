@@ -41,8 +41,8 @@ permit (principal is Anonymous, action == Action::"hotel.v1.Link", resource) whe
 
 const deskReplies = "desk.replies"
 
-// On a Kafka with logins and with the ACLs of docs/guides/trusted-topics.md, a Python program publishes unsigned
-// commands. They are accepted and answered, and nothing else gains the rights of its service.
+// On a Kafka with logins and with the ACLs of docs/guides/service-authentication.md#trust-a-topic, a Python program
+// publishes unsigned commands. They are accepted and answered, and nothing else gains the rights of its service.
 func TestTrustedTopicWithACLs(t *testing.T) {
 	s, brokers := startWithACLs(t)
 	server := s.Serve(t, allRoles)

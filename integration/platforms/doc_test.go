@@ -1,7 +1,8 @@
 //go:build full
 
 // Package platforms_test runs cqrsflow on the kinds of servers that companies have: with ACLs, behind a pooler, in
-// other versions, from other vendors, and with brokers that fail. docs/guides/platforms.md has the results.
+// other versions, from other vendors, and with brokers that fail. docs/guides/deploy.md#shared-and-managed-servers has
+// the results.
 package platforms_test
 
 import (

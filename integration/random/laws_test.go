@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
 
-// law is the name of a property that every run must have. docs/concepts/guarantees.md refers to these names.
+// law is the name of a property that every run must have. README.md refers to these names.
 type law string
 
 const (

@@ -14,7 +14,7 @@ func (r *run) reconfigure(firstProcess int, change func(*deployment)) {
 	r.processes[(firstProcess+1)%processCount].restart()
 }
 
-// rotateKey follows docs/guides/personal-data-keys.md, but keeps the old wrapping key.
+// rotateKey follows docs/guides/personal-data.md#set-up-the-keys, but keeps the old wrapping key.
 func (r *run) rotateKey(s step) {
 	r.operating.Lock()
 	defer r.operating.Unlock()

@@ -31,7 +31,7 @@ type Settings struct {
 	Kafka      Kafka      `title:"Kafka" about:"Kafka 3.9 or newer. TLS is on if any of its settings is given."`
 	Postgres   Postgres   `title:"PostgreSQL" about:"PostgreSQL 15 or newer, for the read models and the history."`
 	Topology   Topology   `title:"Topics" about:"Used when 'cqrsflow topology apply' creates the topics. The number of partitions is recorded then and cannot change."`
-	Schemas    Schemas    `title:"Schema registry" about:"A Confluent-compatible schema registry, for external readers of the topics. See docs/guides/readers.md. If the URL is unset, no registry is used."`
+	Schemas    Schemas    `title:"Schema registry" about:"A Confluent-compatible schema registry, for external readers of the topics. See docs/guides/kafka-clients.md#use-a-schema-registry. If the URL is unset, no registry is used."`
 	Principals Principals `title:"Principals" about:"Signatures that prove the sender of a command. See docs/guides/policies.md."`
 	Policies   Policies   `title:"Policies" about:"Authorization of commands and queries. See docs/guides/policies.md."`
 	Processor  Processor  `title:"Command processor" about:"The role 'command', which decides commands and appends their events."`
@@ -135,8 +135,8 @@ type Schemas struct {
 // Principals configures how the senders of commands are authenticated.
 type Principals struct {
 	Keys          string `key:"principal.keys" secret:"true" help:"Keys that sign the principal of a command, so that the command processor can verify the sender. Format: <id>:<base64 of at least 32 bytes>, …, with the current key first. Required unless policy.mode is off, in which case senders are recorded unverified if no keys are set. With the embedded Kafka, a key is generated."`
-	ServiceKeys   string `key:"principal.service_keys" secret:"true" help:"Keys with which other services sign the commands that they publish to Kafka, separated by white space. Format: <id>:<base64 of at least 32 bytes>;service=NAME;roles=A,B;tenant=NAME. Roles and tenant are optional, and tenant=* means all tenants. Only the role 'command' needs them. See docs/guides/service-keys.md."`
-	TrustedTopics string `key:"principal.trusted_topics" help:"Commands topics whose unsigned records belong to a service, because Kafka's ACLs decide who may write to them. Entries are separated by white space. Format: AGGREGATE;service=NAME;roles=A,B;tenant=NAME, with the name of an aggregate type or boundary, or * for all others. Roles and tenant are optional, and tenant=* means all tenants. Only the role 'command' needs it. If unset, no topic is trusted, but 'dev' uses *;service=dev;roles=admin;tenant=* while its Kafka listens on a loopback address; the value none prevents that. See docs/guides/trusted-topics.md."`
+	ServiceKeys   string `key:"principal.service_keys" secret:"true" help:"Keys with which other services sign the commands that they publish to Kafka, separated by white space. Format: <id>:<base64 of at least 32 bytes>;service=NAME;roles=A,B;tenant=NAME. Roles and tenant are optional, and tenant=* means all tenants. Only the role 'command' needs them. See docs/guides/service-authentication.md#sign-commands-with-a-service-key."`
+	TrustedTopics string `key:"principal.trusted_topics" help:"Commands topics whose unsigned records belong to a service, because Kafka's ACLs decide who may write to them. Entries are separated by white space. Format: AGGREGATE;service=NAME;roles=A,B;tenant=NAME, with the name of an aggregate type or boundary, or * for all others. Roles and tenant are optional, and tenant=* means all tenants. The role 'command' needs it, and the role 'project' reads it to warn of services without a reply topic. If unset, no topic is trusted, but 'dev' uses *;service=dev;roles=admin;tenant=* while its Kafka listens on a loopback address; the value none prevents that. See docs/guides/service-authentication.md#trust-a-topic."`
 }
 
 // Policies configures authorization.

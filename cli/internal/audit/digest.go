@@ -18,7 +18,7 @@ type digest struct {
 
 func newDigest(end int64) *digest { return &digest{end: end, hash: sha256.New()} }
 
-// add takes the next committed record. docs/guides/verify.md specifies the encoding.
+// add takes the next committed record. docs/guides/backup.md#verify-the-data specifies the encoding.
 func (d *digest) add(rec *kgo.Record) {
 	if rec.Offset >= d.end {
 		return

@@ -78,7 +78,8 @@ type Partition struct {
 	Backup   int64 `json:"backup"`
 	// IsRecovered is true after a recovery or a restore. Earlier outcomes are neither checked nor counted.
 	IsRecovered bool `json:"recovered,omitempty"`
-	// Digest is the SHA-256 hash, in hexadecimal, of the events before the offset End (docs/guides/verify.md).
+	// Digest is the SHA-256 hash, in hexadecimal, of the events before the offset End
+	// (docs/guides/backup.md#verify-the-data).
 	End    int64  `json:"end"`
 	Digest string `json:"digest"`
 }

@@ -4,8 +4,9 @@
 // and is retried. A record that cannot be processed becomes a dead letter. Both are copied to PostgreSQL, so they
 // outlive the topic's retention, and all other keys go on. The application needs no consumer loop and no inbox table.
 //
-// Inbound topics are read by the role "api". See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/inbound.md
-// for a guide and for the limits of the guarantees.
+// Inbound topics are read by the role "api". See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/external-topics.md#read-a-topic for a guide and for the
+// limits of the guarantees.
 package inbound
 
 import (

@@ -1,5 +1,5 @@
 // Package outbound publishes chosen events to a Kafka topic that other teams read
-// (https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/outbound.md).
+// (https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/external-topics.md#publish-an-event).
 //
 // A [Spec] has one function for each event type. [On] turns an event into a CloudEvent, [Registered] into a record
 // with the ID of its schema in a registry, [Tombstone] into a record without a value, and [Raw] into records of any

@@ -7,8 +7,7 @@
 //
 // While the registry is unavailable or rejects the credentials, records and events wait. A record with an unknown or
 // incompatible schema, or with a wrong body, becomes a dead letter. See
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/inbound.md and
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/outbound.md.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/external-topics.md#use-a-schema-registry.
 package registry
 
 import (
@@ -55,7 +54,7 @@ func (c Config) Part() cqrsflow.Part {
 		Settings: config.Section{
 			Title: "Schema registry of foreign topics",
 			About: "The registry with the schemas of inbound and outbound topics (registry.Part). See " +
-				"docs/guides/inbound.md.",
+				"docs/guides/external-topics.md#use-a-schema-registry.",
 			Struct: c,
 		},
 	})

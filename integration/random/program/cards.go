@@ -20,7 +20,7 @@ var cards = decider.New[*bankv1.Card]("card",
 	decider.Apply(func(s *bankv1.Card, e *bankv1.Given) { s.Holder = e.Holder }),
 	decider.Apply(func(s *bankv1.Card, _ *bankv1.Cancelled) { s.Number = "" }))
 
-// policies follow docs/guides/relations.md and docs/guides/service-keys.md.
+// policies follow docs/guides/policies.md#relations and docs/guides/service-authentication.md.
 const policies = `
 @id("users-get-their-own-cards")
 permit (principal is User, action == Action::"bank.v1.Issue", resource)

@@ -1,5 +1,5 @@
 // Package timetext parses the times that users write. A text is a time in RFC 3339, or a date such as 2026-01-31, which
-// stands for that whole day in UTC (docs/guides/temporal-queries.md). All results are in UTC.
+// stands for that whole day in UTC (docs/guides/history.md). All results are in UTC.
 package timetext
 
 import (

@@ -1,5 +1,5 @@
 // Package sse serves streams of server-sent events (HTML Living Standard, 9.2), such as live queries
-// (docs/guides/live.md).
+// (docs/guides/http-api.md#live-queries).
 //
 // A stream lasts longer than the checks that admitted its request. The API and the gateway therefore wrap the handler
 // of every stream request in [Streams]. Streams limits the number of streams per caller, authenticates the caller again

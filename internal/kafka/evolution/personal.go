@@ -70,7 +70,7 @@ func (r *release) compareStateMarks(recorded *release) (findings []finding) {
 // text.
 func findNewMarks(own *release, recorded map[string]*release) (findings []finding) {
 	const format = "%s has become personal, but earlier events contain it as clear text, which no erasure reaches " +
-		"until you migrate them: see \"Encrypt earlier events\" in docs/guides/personal-data.md"
+		"until you migrate them: see docs/guides/personal-data.md#encrypt-earlier-events"
 	for _, other := range recorded {
 		if other.Aggregate != own.Aggregate {
 			continue

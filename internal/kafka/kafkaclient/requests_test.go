@@ -22,7 +22,7 @@ const requestsIntroduction = `# Kafka requests
 <!-- Generated from kafkaclient.Requests: ` + updateRequestsPage + ` -->
 
 This page lists every request that cqrsflow sends to Kafka. Apache Kafka 3.9 and newer support all of them. For other
-brokers, [check your servers](../guides/platforms.md#check-your-servers).
+brokers, [check your servers](../guides/deploy.md#check-your-servers).
 
 The check reads the versions that one broker advertises. It does not notice brokers that differ from each other, or a
 request that is advertised but does not work.

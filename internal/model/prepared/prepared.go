@@ -1,5 +1,6 @@
 // Package prepared finds the fields of commands that have the option (cqrsflow.v1.prepared). The application fills in
-// these fields before a command is decided, and callers cannot set them. See docs/guides/prepare.md.
+// these fields before a command is decided, and callers cannot set them. See
+// docs/guides/decisions.md#use-external-data.
 //
 // A prepared field can be in the command itself, or in a message at any depth, also inside lists and maps.
 package prepared

@@ -31,7 +31,7 @@ func Check(t *testing.T, path, want string, update bool, command string) {
 var (
 	quoted = regexp.MustCompile(`(^|[\s(])'([^']+)'`)
 	flag   = regexp.MustCompile(`(^|\s)(--[a-z-]+)`)
-	page   = regexp.MustCompile(`\bdocs/([\w/-]+\.md)`)
+	page   = regexp.MustCompile(`\bdocs/([\w/-]+\.md)(#[\w-]+)?`)
 
 	escaper = strings.NewReplacer("<", "&lt;", "|", `\|`, "*", `\*`, "__", `\_\_`)
 )
@@ -48,5 +48,5 @@ func Markdown(help string) string {
 		parts[i] = flag.ReplaceAllString(parts[i], "$1`$2`")
 	}
 
-	return page.ReplaceAllString(strings.Join(parts, "`"), "[$1](../$1)")
+	return page.ReplaceAllString(strings.Join(parts, "`"), "[$1](../$1$2)")
 }

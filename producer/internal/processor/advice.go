@@ -19,7 +19,7 @@ import (
 
 // untrustedTopicAdvice explains why a record that `cqrsflow dev` accepts is denied in production.
 const untrustedTopicAdvice = "the record is anonymous, because it is not signed and the setting " +
-	"principal.trusted_topics names no service for its topic (docs/guides/trusted-topics.md)"
+	"principal.trusted_topics names no service for its topic (docs/guides/service-authentication.md#trust-a-topic)"
 
 // policyAdvice returns what a program that publishes to Kafka can do about a denial by the policies, or "".
 func (h *commandHandler) policyAdvice(part *partition, cmd *wire.Command, body any, stream *loadedStream) string {

@@ -1,5 +1,5 @@
-// Package customers contains the code of docs/guides/deleting-streams.md: customers who can leave, and invoices with a
-// retention period.
+// Package customers contains the code of docs/guides/decisions.md#delete-a-stream: customers who can leave, and
+// invoices with a retention period.
 package customers
 
 import (

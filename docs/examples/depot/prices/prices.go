@@ -1,4 +1,4 @@
-// Package prices is the public query of the guide docs/guides/public-endpoint.md.
+// Package prices is the public query of the guide docs/guides/routes.md.
 package prices
 
 import (

@@ -90,7 +90,7 @@ func (s *Store) checkRotation(ctx context.Context) error {
 	}
 	if !registered {
 		return fmt.Errorf("%w: no process has started with the wrapping key %q, so none could read the keys after the "+
-			"rotation: add it to the setting %s of all processes first (docs/guides/personal-data-keys.md)",
+			"rotation: add it to the setting %s of all processes first (docs/guides/personal-data.md#set-up-the-keys)",
 			event.ErrConfig, s.wrapper.Current(), KeysSetting)
 	}
 

@@ -1,4 +1,4 @@
-// Package engine turns the records of a foreign topic into commands (docs/guides/inbound.md).
+// Package engine turns the records of a foreign topic into commands (docs/guides/external-topics.md#read-a-topic).
 //
 // # Steps
 //
