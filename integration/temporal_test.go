@@ -15,15 +15,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
-// TestBackdatedEvents runs the commands of the guide on temporal queries.
+// TestBackdatedEvents runs the commands of the guide to earlier states.
 func TestBackdatedEvents(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../docs/guides/temporal-queries.md")
-	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)\n```").FindAllStringSubmatch(string(guide), -1)
+	guide := docpage.Read(t, "../docs/guides/history.md#the-time-of-an-event")
+	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)\n```").FindAllStringSubmatch(guide, -1)
 	require.Len(t, blocks, 2)
 	publish, lookBack := blocks[0][1], blocks[1][1]
 

@@ -632,14 +632,14 @@ func TestWithoutElasticsearch(t *testing.T) {
 // `cqrsflow recover` needs a pod with the settings of every store, while no consumer group has members. The roles that
 // join no group are api, gateway and identity.
 func TestStandby(t *testing.T) {
-	b, err := os.ReadFile("../../docs/guides/disaster-recovery.md")
+	b, err := os.ReadFile("../../docs/guides/backup.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	m := regexp.MustCompile("(?s)`standby.yaml` has:\n\n```yaml\n(.*?)```").FindSubmatch(b)
 	if m == nil {
-		t.Fatal("docs/guides/disaster-recovery.md has no standby.yaml")
+		t.Fatal("docs/guides/backup.md has no standby.yaml")
 	}
 
 	const scaled = `roles: {gateway: {autoscaling: {type: hpa}}, api: {autoscaling: {type: hpa}},

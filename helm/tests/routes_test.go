@@ -46,7 +46,7 @@ func TestRoutesOfOtherGateways(t *testing.T) {
 
 // The values in the guide mount the secret of a backend in the gateway, and only there.
 func TestSecretOfABackend(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/guides/existing-service.md")
+	guide, err := os.ReadFile("../../docs/guides/gateway.md")
 	if err != nil {
 		t.Fatal(err)
 	}

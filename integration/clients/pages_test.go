@@ -17,7 +17,8 @@ var codeBlock = regexp.MustCompile("(?ms)^```(?:go|python|js|java)\n(.*?)^```")
 
 // Each block of code in these guides is a contiguous part of a program that the other tests run.
 func TestGuidesShowTheCodeThatRuns(t *testing.T) {
-	for guide, folder := range map[string]string{"kafka-clients": "clients", "service-keys": "publisher"} {
+	folders := map[string]string{"kafka-clients": "clients", "service-authentication": "publisher"}
+	for guide, folder := range folders {
 		t.Run(guide, func(t *testing.T) {
 			page, err := os.ReadFile("../../docs/guides/" + guide + ".md")
 			require.NoError(t, err)

@@ -26,7 +26,7 @@ func TestPublicRoutesBehindTheGateway(t *testing.T) {
 	s := &system{dir: t.TempDir(), settings: target.Settings}
 
 	t.Run("a webhook that is delivered twice counts once", func(t *testing.T) {
-		script := blocks(t, "webhooks", "sh", 1)[0]
+		script := blocks(t, "guides/routes.md#receive-a-webhook", "sh", 1)[0]
 		repetition := script[strings.Index(script, "curl"):]
 		output := s.run(t, strings.ReplaceAll(script+repetition, "localhost:8080", target.API))
 		require.Equal(t, 2, strings.Count(output, "200 OK"), output)
@@ -65,7 +65,7 @@ func TestPublicEndpointsBehindTheDefaultGateway(t *testing.T) {
 	s := &system{dir: t.TempDir(), settings: target.Settings}
 
 	t.Run("a webhook", func(t *testing.T) {
-		script := blocks(t, "webhooks", "sh", 1)[0]
+		script := blocks(t, "guides/routes.md#receive-a-webhook", "sh", 1)[0]
 		require.Contains(t, s.run(t, strings.ReplaceAll(script, "localhost:8080", target.API)), "200 OK")
 	})
 
@@ -85,7 +85,7 @@ func TestPublicEndpointsBehindTheDefaultGateway(t *testing.T) {
 func TestCorrectingEvents(t *testing.T) {
 	t.Parallel()
 	harness.RequirePrograms(t, "jq", "zstd")
-	steps := blocks(t, "correcting-events", "sh", 4)
+	steps := blocks(t, "guides/schema-evolution.md#correct-wrong-events", "sh", 4)
 	compensate, lookBack := steps[0], steps[1]
 	rebuild, rewrite := steps[2], steps[3]
 
@@ -113,7 +113,7 @@ func TestCorrectingEvents(t *testing.T) {
 
 func TestMorePartitions(t *testing.T) {
 	t.Parallel()
-	steps := blocks(t, "more-partitions", "sh", 5)
+	steps := blocks(t, "guides/scaling.md#change-the-number-of-partitions", "sh", 5)
 	prepare, listConsumers := steps[0], steps[1]
 	finalBackup, restore := steps[2], steps[3]
 	check := steps[4]
@@ -181,8 +181,9 @@ const oldEvents = `INSERT INTO events (stream_type, stream_id, version, type, da
 func TestMigratingFromATable(t *testing.T) {
 	t.Parallel()
 	harness.RequirePrograms(t, "psql")
-	sql := blocks(t, "migrating-from-a-table", "sql", 2)
-	steps := blocks(t, "migrating-from-a-table", "sh", 3)
+	const section = "guides/embedding.md#migrate-from-a-table-of-events"
+	sql := blocks(t, section, "sql", 2)
+	steps := blocks(t, section, "sh", 3)
 	export, restore := steps[0], steps[1]
 	verify := steps[2]
 

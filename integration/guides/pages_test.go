@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 )
 
 // omission stands for lines or characters that a page leaves out.
@@ -35,6 +37,14 @@ var pagesByModule = map[string][]string{
 	"boxoffice": slices.Concat(tutorial, []string{"guides/schema-evolution.md"}),
 	"cdnow":     {"tutorial/pipeline.md"},
 	"helpdesk":  {"guides/embedding.md"},
+}
+
+// depotSections contains the anchors of the sections that quote the depot, by page. The tests of the depot and those in
+// howto_test.go check them, so readBlocks leaves them out.
+var depotSections = map[string][]string{
+	"guides/embedding.md":        {"migrate-from-a-table-of-events"},
+	"guides/sagas.md":            {"recurring-jobs"},
+	"guides/schema-evolution.md": {"correct-wrong-events", "split-an-event-type", "split-an-aggregate"},
 }
 
 var (
@@ -61,8 +71,10 @@ func (b block) isSource() bool {
 func readBlocks(t *testing.T, page string) []block {
 	t.Helper()
 
+	text := docpage.Read(t, "../../docs/"+page, depotSections[page]...)
+
 	var blocks []block
-	for _, match := range fencedBlock.FindAllStringSubmatch(readFile(t, filepath.Join("../../docs", page)), -1) {
+	for _, match := range fencedBlock.FindAllStringSubmatch(text, -1) {
 		b := block{language: match[2], text: match[3]}
 		if words := instruction.FindStringSubmatch(match[1]); words != nil {
 			b.action = strings.ToLower(words[1])
@@ -188,7 +200,6 @@ func TestGuidesQuoteTheExamples(t *testing.T) {
 		"lists":        {ticket},
 		"projections":  {ticket},
 		"sagas":        {ticket},
-		"deadlines":    {ticket},
 		"subscribers":  {ticket, boxOffice},
 		"transactions": {school, boxOffice},
 	} {

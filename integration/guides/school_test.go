@@ -21,20 +21,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 )
 
-// shellBlocks returns the commands of a page of the documentation.
-func shellBlocks(t *testing.T, page string) (all []string) {
-	text, err := os.ReadFile("../../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllSubmatch(text, -1) {
-		all = append(all, string(m[1]))
-	}
-
-	return all
-}
-
 // buildSchool returns the path of the sample school's executable.
 func buildSchool(t *testing.T) string {
 	t.Helper()
@@ -47,7 +33,7 @@ func buildSchool(t *testing.T) string {
 // The service of the tutorial starts, and responds as the tutorial's comments describe.
 func TestTutorial(t *testing.T) {
 	harness.RequirePrograms(t, "bash", "curl")
-	script := shellBlocks(t, "tutorial/sample-school.md")[1]
+	script := blocks(t, "tutorial/samples.md#the-sample-school", "sh", 2)[1]
 	school := buildSchool(t)
 	t.Chdir(t.TempDir())
 	service := harness.StartProgram(t, school, "school", nil)
@@ -71,14 +57,15 @@ func TestTutorial(t *testing.T) {
 // The drill deletes Kafka and PostgreSQL, and restores one organisation.
 func TestDrill(t *testing.T) {
 	harness.RequirePrograms(t, "bash", "curl", "jq")
-	all, dir := shellBlocks(t, "guides/backup.md"), t.TempDir()
+	script := blocks(t, "guides/backup.md#practice-a-restore", "sh", 2)[1]
+	dir := t.TempDir()
 	if err := os.Symlink(buildSchool(t), filepath.Join(dir, "school")); err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
-	drill := exec.CommandContext(ctx, "bash", "-ec", "trap 'kill $! 2> /dev/null || true' EXIT\n"+all[len(all)-1])
+	drill := exec.CommandContext(ctx, "bash", "-ec", "trap 'kill $! 2> /dev/null || true' EXIT\n"+script)
 	drill.Dir = dir
 	drill.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
 	drill.WaitDelay = time.Second

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -29,18 +30,18 @@ func TestMain(m *testing.M) {
 	harness.Clean()
 }
 
-// blocks returns the code blocks of a guide that are in the given language. There must be count of them.
-func blocks(t *testing.T, guide, language string, count int) []string {
+// blocks returns the code blocks of a section that are in the given language. There must be count of them. link is
+// relative to the folder docs.
+func blocks(t *testing.T, link, language string, count int) []string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/guides/" + guide + ".md")
-	require.NoError(t, err)
+	text := docpage.Read(t, "../../docs/"+link)
 
 	var all []string
-	for _, match := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```").FindAllSubmatch(text, -1) {
-		all = append(all, string(match[1]))
+	for _, match := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```").FindAllStringSubmatch(text, -1) {
+		all = append(all, match[1])
 	}
 
-	require.Len(t, all, count, "the %s blocks of %s", language, guide)
+	require.Len(t, all, count, "the %s blocks of %s", language, link)
 	return all
 }
 

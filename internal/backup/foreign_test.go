@@ -23,6 +23,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -154,10 +155,9 @@ func TestWithPostgres(t *testing.T) {
 
 	t.Run("the query of the documentation imports a table of events, without reactions or mails", func(t *testing.T) {
 		m := newMailFixture(t, server, "other", 2)
-		page, err := os.ReadFile("../../docs/guides/migrating-from-a-table.md")
-		m.must(err)
-		blocks := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-		_, err = db.Exec(t.Context(),
+		page := docpage.Read(t, "../../docs/guides/embedding.md#migrate-from-a-table-of-events")
+		blocks := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(page, -1)
+		_, err := db.Exec(t.Context(),
 			blocks[0][1]+`; INSERT INTO events (stream_type, stream_id, version, type, data, created_at)
 			SELECT 'purse', 'p' || n / 4, n % 4 + 1, (ARRAY['WalletOpened', 'Debited', 'Transfer', 'Credited'])[n % 4 + 1],
 				(ARRAY['{"balance": 10}', '{"amount": 3}', '{"to": "p0", "amount": 3}', '{"amount": 1}'])[n % 4 + 1]::jsonb,

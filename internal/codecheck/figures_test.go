@@ -1,65 +1,46 @@
 package codecheck
 
 import (
-	"io/fs"
-	"os"
-	"path/filepath"
+	"path"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// The table of figures is written once, in figuresSource. Other pages copy it between the same markers.
 const (
-	figuresSource = "docs/performance.md"
-	figuresBegin  = "\n<!-- figures -->\n"
-	figuresEnd    = "\n<!-- /figures -->\n"
+	figuresSource  = "docs/performance.md"
+	figuresBegin   = "\n<!-- figures -->\n"
+	headlinesBegin = "\n<!-- figures: headlines -->\n"
+	figuresEnd     = "\n<!-- /figures -->\n"
 )
 
+// The table of figures stands once, in figuresSource. The README repeats only some of its rows, as headlines.
 func TestFiguresHaveOneSource(t *testing.T) {
-	t.Chdir(root)
-	want, found := figuresOf(t, figuresSource)
-	if !found {
-		t.Fatalf("%s has no line %q", figuresSource, strings.TrimSpace(figuresBegin))
-	}
-
-	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
+	var table, headlines []string
+	for _, f := range repository(t) {
 		switch {
-		case err != nil:
-			return err
-		case entry.IsDir() && path != "." && entry.Name()[0] == '.':
-			return fs.SkipDir
-		case filepath.Ext(path) != ".md":
-			return nil
+		case f.path == figuresSource:
+			table = rowsAfter(t, f, figuresBegin)
+		case path.Ext(f.path) == ".md" && strings.Contains(f.text, figuresBegin):
+			t.Errorf("%s repeats the whole table of %s", f.path, figuresSource)
+		case f.path == "README.md":
+			headlines = rowsAfter(t, f, headlinesBegin)
 		}
-
-		if got, found := figuresOf(t, path); found && got != want {
-			t.Errorf("%s has the figures\n%s\nwant those of %s:\n%s", path, got, figuresSource, want)
-		}
-
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
+
+	assert.Subset(t, table, headlines)
+	assert.Less(t, len(headlines), len(table), "the README has all rows")
 }
 
-// figuresOf returns the text between the markers of a file, and whether the file has the markers.
-func figuresOf(t *testing.T, path string) (figures string, found bool) {
+// rowsAfter returns the lines of a file between a marker and figuresEnd.
+func rowsAfter(t *testing.T, f file, marker string) []string {
 	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	_, rest, found := strings.Cut(f.text, marker)
+	require.True(t, found, "%s has no line %q", f.path, strings.TrimSpace(marker))
 
-	_, rest, found := strings.Cut(string(text), figuresBegin)
-	if !found {
-		return "", false
-	}
-
-	figures, _, closed := strings.Cut(rest, figuresEnd)
-	if !closed {
-		t.Fatalf("%s has no line %q after its figures", path, strings.TrimSpace(figuresEnd))
-	}
-
-	return strings.TrimSpace(figures), true
+	rows, _, closed := strings.Cut(rest, figuresEnd)
+	require.True(t, closed, "%s has no line %q after its figures", f.path, strings.TrimSpace(figuresEnd))
+	return strings.Split(strings.TrimSpace(rows), "\n")
 }

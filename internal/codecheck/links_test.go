@@ -1,19 +1,23 @@
 package codecheck
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 )
 
 var (
-	fenced  = regexp.MustCompile("(?ms)^ *```.*?^ *```")
-	link    = regexp.MustCompile(`\]\(([^():\s]+)\)`) // without a colon: in this repository
-	heading = regexp.MustCompile(`(?m)^#+ (.*)`)
-	unnamed = regexp.MustCompile(`[^\pL\pN _-]`)
+	fenced = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	link   = regexp.MustCompile(`\]\(([^():\s]+)\)`) // without a colon: in this repository
+	// pageReference matches the path of a page from the root of the repository, alone or in an address, and its anchor.
+	pageReference = regexp.MustCompile(
+		`(?:` + regexp.QuoteMeta(docsURL) + `([\w/-]+\.md)|\b(docs/[\w/-]+\.md))(?:#([\w-]+))?`)
 )
 
 // Every link in the documentation leads to a file, and to a heading that the file has.
@@ -44,7 +48,7 @@ func TestLinks(t *testing.T) {
 
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s links to %s: %v", path, m[1], err)
-			} else if anchor != "" && !hasAnchor(prose(t, target), anchor) {
+			} else if anchor != "" && !docpage.HasAnchor(prose(t, target), anchor) {
 				t.Errorf("%s links to %s, which is no heading", path, m[1])
 			}
 		}
@@ -53,6 +57,35 @@ func TestLinks(t *testing.T) {
 	})
 	if err != nil || checked == 0 {
 		t.Errorf("%d links, %v", checked, err)
+	}
+}
+
+// Comments, messages, help texts, the chart and the templates of init name only pages and headings that exist.
+func TestReferencesToPages(t *testing.T) {
+	files := repository(t)
+	texts := map[string]string{}
+	for _, f := range files {
+		texts[f.path] = f.text
+	}
+
+	anchors := 0
+	for _, f := range files {
+		for _, m := range pageReference.FindAllStringSubmatch(f.text, -1) {
+			page, exists := texts[cmp.Or(m[1], m[2])]
+			switch anchor := m[3]; {
+			case !exists:
+				t.Errorf("%s refers to %s, which does not exist", f.path, m[0])
+			case anchor != "":
+				anchors++
+				if !docpage.HasAnchor(page, anchor) {
+					t.Errorf("%s refers to %s, which is no heading", f.path, m[0])
+				}
+			}
+		}
+	}
+
+	if anchors == 0 {
+		t.Error("no reference has an anchor")
 	}
 }
 
@@ -65,15 +98,4 @@ func prose(t *testing.T, path string) string {
 	}
 
 	return fenced.ReplaceAllString(string(text), "")
-}
-
-// hasAnchor reports whether a text has a heading to which GitHub gives that anchor.
-func hasAnchor(text, anchor string) bool {
-	for _, m := range heading.FindAllStringSubmatch(text, -1) {
-		if strings.ReplaceAll(unnamed.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") == anchor {
-			return true
-		}
-	}
-
-	return false
 }

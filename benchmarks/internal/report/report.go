@@ -28,6 +28,7 @@ var markers = regexp.MustCompile(`(?ms)^(<!-- figures(?:: ([\w-]+))? -->)$.*?^<!
 // tables contains the function that writes each table, by the name in its marker.
 var tables = map[string]func(figures) string{
 	"":              figures.comparison,
+	"headlines":     figures.headlines,
 	"three-brokers": figures.threeBrokers,
 	"queries":       figures.queries,
 	"table":         figures.tableOfEvents,

@@ -44,6 +44,15 @@ func TestComparisonCombinesTheRounds(t *testing.T) {
 	assert.Equal(t, want, sample().comparison())
 }
 
+func TestHeadlinesOmitLatePaymentsAndLowerRates(t *testing.T) {
+	late := results.Figure{Part: results.PartBacklog, Case: results.LatePayments, Program: results.Cqrsflow, Brokers: 1}
+	light := results.Figure{Part: results.PartLatency, Case: "10", Program: results.Cqrsflow, Brokers: 1}
+	all := append(sample(), figures{{Figure: late, Rate: 12_000}, {Figure: light, Latencies: []float64{2}}}...)
+
+	assert.NotEqual(t, all.comparison(), all.headlines())
+	assert.Equal(t, sample().comparison(), all.headlines())
+}
+
 func TestAWarmUpThatHitItsLimitIsShown(t *testing.T) {
 	assert.Contains(t, sample().latencyRounds(), "60 s, not quiet (20% of a core)")
 	assert.Contains(t, sample().environments(), "the warm-up of cqrsflow hit its limit")

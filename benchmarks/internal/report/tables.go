@@ -59,7 +59,26 @@ func (m *markdown) text() string {
 
 // comparison is the main table, with all programs on one broker.
 func (f figures) comparison() string {
+	return f.brokers(1).comparisonTable()
+}
+
+// headlines has only one row of the main table for each part: the prompt payments, the highest rate, and the kills.
+func (f figures) headlines() string {
 	f = f.brokers(1)
+	rates := f.rates()
+	return f.where(func(r results.Result) bool {
+		switch r.Part {
+		case results.PartBacklog:
+			return r.Case == results.PromptPayments
+		case results.PartLatency:
+			return r.Case == rates[len(rates)-1]
+		default:
+			return true
+		}
+	}).comparisonTable()
+}
+
+func (f figures) comparisonTable() string {
 	table := markdown{{"From the topic to the row, on one broker"}}
 	for _, program := range programs {
 		table[0] = append(table[0], titles[program])

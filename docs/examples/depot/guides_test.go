@@ -10,11 +10,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 )
 
 var codeBlock = regexp.MustCompile("(?ms)^ *```(?:go|proto|yaml)\n(.*?)^ *```")
 
-// Each paragraph of code in these guides is part of this package, so the compiler and the tests have checked it.
+// Each paragraph of code in these guides and sections is part of this package, so the compiler and the tests have
+// checked it.
 func TestGuidesShowThisCode(t *testing.T) {
 	var sources strings.Builder
 	for _, pattern := range []string{"*.go", "customers/*.go", "prices/*.go", "*.yaml", "v1/*.proto"} {
@@ -28,11 +31,19 @@ func TestGuidesShowThisCode(t *testing.T) {
 
 	code := withoutLayout(sources.String())
 	for _, guide := range []string{
-		"correcting-events", "deleting-streams", "inbound", "long-streams", "migrating-from-a-table", "outbound",
-		"prepare", "public-endpoint", "routes", "splitting-an-event", "webhooks", "workers",
+		"decisions.md#use-external-data",
+		"decisions.md#delete-a-stream",
+		"embedding.md#migrate-from-a-table-of-events",
+		"external-topics.md",
+		"history.md",
+		"routes.md",
+		"sagas.md#recurring-jobs",
+		"schema-evolution.md#correct-wrong-events",
+		"schema-evolution.md#split-an-event-type",
+		"schema-evolution.md#split-an-aggregate",
 	} {
 		t.Run(guide, func(t *testing.T) {
-			blocks := codeBlock.FindAllStringSubmatch(read(t, "../../guides/"+guide+".md"), -1)
+			blocks := codeBlock.FindAllStringSubmatch(docpage.Read(t, "../../guides/"+guide), -1)
 			require.NotEmpty(t, blocks)
 
 			for _, block := range blocks {

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 )
 
 // serviceTable returns a table that routes all paths below the prefix to a custom backend.
@@ -312,9 +313,8 @@ func TestMistakesAboutAService(t *testing.T) {
 
 // The routes file in the guide works as the guide says.
 func TestServiceOfTheGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/guides/existing-service.md")
-	require.NoError(t, err)
-	block := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(guide)
+	guide := docpage.Read(t, "../../../docs/guides/gateway.md#put-an-existing-service-behind-the-gateway")
+	block := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(guide)
 	require.NotNil(t, block, "the guide has no routes file")
 
 	sockets := echoSockets(t)
@@ -329,7 +329,7 @@ func TestServiceOfTheGuide(t *testing.T) {
 	local := strings.NewReplacer("http://billing:8000", address, "/etc/billing/api-key", secretFile(t, "k-1"))
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Authenticator = byToken{"ada": user("ada"), "root": user("root", "admin")}
-		c.Table = parse(t, local.Replace(string(block[1])))
+		c.Table = parse(t, local.Replace(block[1]))
 	})
 
 	got := f.send("GET", "/billing/invoices/?year=2026", "", "Authorization", "Bearer ada").echo(t)

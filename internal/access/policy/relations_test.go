@@ -3,7 +3,6 @@ package policy
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 )
 
 // parseForParcels parses policies for parcels, which have a customer, a driver, and the sets watchers and blocked.
@@ -266,12 +266,8 @@ func TestRelationsInCommands(t *testing.T) {
 }
 
 func TestThePoliciesOfTheGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/guides/relations.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	_, text, _ := strings.Cut(string(guide), "```cedar")
+	guide := docpage.Read(t, "../../../docs/guides/policies.md#relations")
+	_, text, _ := strings.Cut(guide, "```cedar")
 	text, _, _ = strings.Cut(text, "```")
 	set, err := parseForParcels(t, text)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package docpage helps the tests that generate reference pages from the code.
+// Package docpage helps the tests that read pages of the manual, or generate them from the code.
 package docpage
 
 import (

@@ -2,7 +2,6 @@ package mail
 
 import (
 	"net/mail"
-	"os"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/texttest"
 )
 
@@ -123,9 +123,7 @@ func TestAnyVariantOfEnglishReplacesTheBuiltInText(t *testing.T) {
 
 // Users of the binary have no source code, so the guide must name every mail and its variables.
 func TestTheGuideDescribesTheTemplates(t *testing.T) {
-	content, err := os.ReadFile("../../../../docs/guides/account-mails.md")
-	require.NoError(t, err)
-	guide := string(content)
+	guide := docpage.Read(t, "../../../../docs/guides/accounts.md#customize-the-e-mails")
 	for _, kind := range kinds {
 		_, rest, found := strings.Cut(guide, "| `"+fileName(kind, "LANGUAGE")+"` |")
 		require.True(t, found, "the guide has a row for %s", kind)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 )
 
 func clientOf(t *testing.T, handle http.HandlerFunc) *Client {
@@ -47,8 +47,7 @@ func denying(t *testing.T, pattern, reason string) *Client {
 }
 
 func TestADeniedRequestShowsTheRoleOfTheGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../../../docs/guides/platforms.md")
-	require.NoError(t, err)
+	guide := docpage.Read(t, "../../../../docs/guides/deploy.md#elasticsearch-and-opensearch")
 
 	reads := []string{"GET .*/_alias$", "/_search$", "/_refresh$"}
 	writes := []string{
@@ -67,7 +66,7 @@ func TestADeniedRequestShowsTheRoleOfTheGuide(t *testing.T) {
 				_, role, _ := strings.Cut(err.Error(), "\n")
 				assert.Contains(t, role, roleKey)
 				assert.Equal(t, needsWrite, strings.Contains(role, `"write"`), role)
-				assert.Contains(t, strings.Join(strings.Fields(string(guide)), " "), role)
+				assert.Contains(t, strings.Join(strings.Fields(guide), " "), role)
 			}
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
@@ -33,10 +33,9 @@ func urlOfUser(user, hostPort string) string {
 // guideRoles returns the roles of the guide by name, and the role "stale", which may not refresh.
 func guideRoles(t *testing.T) map[string]json.RawMessage {
 	t.Helper()
-	guide, err := os.ReadFile("../../../../docs/guides/platforms.md")
-	require.NoError(t, err)
+	guide := docpage.Read(t, "../../../../docs/guides/deploy.md#elasticsearch-and-opensearch")
 
-	_, section, _ := strings.Cut(string(guide), "On Elasticsearch, give these roles")
+	_, section, _ := strings.Cut(guide, "On Elasticsearch, give these roles")
 	_, block, _ := strings.Cut(section, "```json")
 	var roles map[string]json.RawMessage
 	require.NoError(t, json.NewDecoder(strings.NewReader(block)).Decode(&roles))

@@ -8,48 +8,6 @@ import (
 	"testing"
 )
 
-// Every test that SECURITY.md names exists in the package that it names.
-func TestSecurityNamesTestsThatExist(t *testing.T) {
-	text, err := os.ReadFile("../SECURITY.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	held := 0
-	for line := range strings.SplitSeq(string(text), "\n") {
-		if !regexp.MustCompile(`^\| [0-9]`).MatchString(line) {
-			continue
-		}
-
-		held++
-		checkNamedTests(t, line)
-	}
-
-	if held == 0 {
-		t.Error("no check has a test")
-	}
-}
-
-func declares(t *testing.T, pkg, test string) bool {
-	t.Helper()
-	files, err := filepath.Glob(filepath.Join("..", pkg, "*_test.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	for _, f := range files {
-		source, err := os.ReadFile(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if strings.Contains(string(source), "\nfunc "+test+"(t *testing.T)") {
-			return true
-		}
-	}
-
-	return false
-}
-
 // Each of the eight capabilities in DESIGN.md names tests that exist.
 func TestCapabilitiesHaveTests(t *testing.T) {
 	text, err := os.ReadFile("../DESIGN.md")
@@ -80,4 +38,24 @@ func checkNamedTests(t *testing.T, row string) {
 			t.Errorf("there is no %s in %s: %s", n[2], n[1], row)
 		}
 	}
+}
+
+func declares(t *testing.T, pkg, test string) bool {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join("..", pkg, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, f := range files {
+		source, err := os.ReadFile(f)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(string(source), "\nfunc "+test+"(t *testing.T)") {
+			return true
+		}
+	}
+
+	return false
 }
