@@ -30,6 +30,9 @@ import (
 //
 // Errors wrap [event.ErrNotFound], [event.ErrInvalid], [event.ErrUnavailable], [event.ErrConfig], or an error of
 // package query.
+//
+// The error is [event.ErrNotFound] if the stream does not exist, or if the principal may read only other streams, and
+// [event.ErrUndecodable] if one of its events is damaged.
 type Reader[S proto.Message] struct {
 	app       *App
 	aggregate *decider.Aggregate[S]

@@ -180,4 +180,8 @@ func (f uniqueOptionFunc) applyToUnique(u *uniqueConstraint) { f(u) }
 
 // IgnoreCase makes [Unique] ignore differences in case, in invisible and control characters, and in Unicode
 // normalization (NFKC). It affects only the comparison: the state keeps the original text.
+//
+// Values still differ if one has an additional space, or if they have similar letters from different scripts, such as
+// the Latin a and the Cyrillic а. If that matters, forbid such characters with a validation rule. A list's filter on
+// such a field also ignores case, except for some letters of rarely used alphabets.
 var IgnoreCase UniqueOption = uniqueOptionFunc(func(u *uniqueConstraint) { u.IgnoreCase = true })

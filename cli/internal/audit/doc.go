@@ -7,4 +7,26 @@
 //  2. Read the partition's end offsets. Only the records before them are checked.
 //  3. Wait until their transactions have ended, and until a torn one has been repaired.
 //  4. Read up to the end offsets at that time, so that each checked event finds its outcome, and the reverse.
+//
+// # Checks
+//
+//   - The log: the versions of each stream have no gap and no duplicate. No consumer has read further than the log
+//     reaches.
+//   - Outcomes: each accepted command has exactly the events that its outcome lists. Each event has its outcome, and no
+//     command has two. Outcomes that have expired, or are older than a restore or a recovery, are not checked.
+//   - The history has the same events as the log, up to its checkpoint.
+//   - A backup has intact files, and the same events as the log, up to its end. Its key file is not checked.
+//   - The events that an earlier run has seen are unchanged.
+//
+// The subcommand also compares each list and projection with a rebuild in a temporary schema. In a search index, each
+// row must have a document of the right version, and there must be no others. In a custom index of states, each
+// document must equal the function of its rows. It waits up to a minute for an index that is being rebuilt, and leaves
+// out the indexes of a system that no longer uses Elasticsearch. It lists up to 1,000 differences of each source and 20
+// of each read model, and counts the others.
+//
+// # Digests
+//
+// A digest is the SHA-256 hash of the committed records before the offset end in a partition of an events topic. Each
+// record contributes its offset (8 bytes), its key, its value, the number of its headers (4 bytes), and the key and the
+// value of each header. Each key and each value follows its length (4 bytes). Numbers are big endian.
 package audit

@@ -21,4 +21,12 @@
 // Finished jobs have their own table, because they would slow down the search for due jobs. Its rows have no event data
 // and no retry key, and it is not backed up. A row for each attempt would add a write before each call, and would still
 // not prove what the other system has done. A permanent record of an effect belongs in an event.
+//
+// A redo or a seek keeps the earlier rows of finished jobs, and adds a row that is marked as a repetition. Interrupted
+// calls are not counted as attempts, and consumers.Continue restarts the count.
+//
+// A retry key fails only if its failures outnumber its earlier successes, of which at most 100 are counted, and which
+// are forgotten after five minutes without a success. That protects a busy key: its calls run concurrently, and calls
+// that time out end later than those that succeed, so a few failures can end in a row although the other system works.
+// The pause between two retries of a failing key is at most a minute.
 package jobqueue

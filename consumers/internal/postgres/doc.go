@@ -17,4 +17,8 @@
 //
 // Under normal load, a batch has few events, and a transaction costs more than its rows. So the small batches of all
 // read models share one transaction, which is sent in one round trip (shared.go).
+//
+// Read-your-writes: a command without events, such as a rejected one, gets the position of the last command with events
+// in its partition. If that command is a dead letter, lists and custom queries with this position get 503, too. Queries
+// of other streams or other tenants do not.
 package postgres

@@ -86,4 +86,7 @@
 // Records are shared by all runners of a feed, and must not be modified.
 //
 // Lock order: lane.mu, worker.mu, Feed.mu; and commits.sending, Runner.mu, commits.mu.
+//
+// A read model notices a retry or a drop within about a second. If a partition has very many dead letters, it takes a
+// second for each 5,000 of them.
 package runner

@@ -40,4 +40,18 @@
 //
 // The package also ends transactions that hang ([Hanging], repeat.go), and removes members from a group ([Member],
 // [Remove], ADR 29).
+//
+// Without permissions on the cluster, a hanging transaction can be ended only by the process that ran it, also after a
+// restart with the same instance name. If that process never returns, the partition waits for an administrator, and the
+// other processes log a warning.
+//
+// The doctor aborts an empty transaction with the ID <prefix>.doctor-<random> (trial.go), to find brokers that cannot
+// reach each other's inter-broker listener. Running processes are not affected.
+//
+// Processes probe each other. If a probe proves that a process is gone, because its address refuses connections or
+// belongs to a new process, the probing process removes the dead process from the consumer groups. A probe that only
+// times out proves nothing, because the other process might just be busy.
+//
+// After each change of a leader, the first writes can wait once for up to replica.fetch.wait.max.ms, because a follower
+// replica begins to fetch the partition from the new leader only after its current fetch from that broker has returned.
 package txn

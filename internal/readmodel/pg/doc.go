@@ -18,4 +18,7 @@
 // Only optimizations and migrations use a session if there is one ([Pooled]): prepared statements, shared transactions
 // and notifications. Without them, everybody would pay for the pooler of some. A pooler is recognized by the process ID
 // at the login, so no setting can be forgotten.
+//
+// Behind a pooler, the role api polls every 10 ms while a caller waits, unless postgres.direct_url gives it a
+// connection for notifications. That connection may go through a proxy that passes notifications on.
 package pg

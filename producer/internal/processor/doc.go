@@ -51,4 +51,37 @@
 // A partition is used by one goroutine at a time: by its follower, by the restoring goroutine, or by its worker.
 //
 // ADR 1 explains why this is sound, and docs/format/records.md describes the records.
+//
+// # Warm stores
+//
+// A follower reads the new events and outcomes of other partitions once a second. A store is warm if it is at most 5
+// seconds or 1,000 records behind.
+//
+// Waiting for warm stores is useful only while another process decides the commands. So if no other process is in the
+// consumer group, a starting process joins at once. The other processes can also leave the group while the new process
+// is still filling its stores. The new process then waits for one session timeout, because one of them may only be
+// restarting, and would return with warm stores. If none returns, the new process joins with the stores that it has.
+//
+// # Losses
+//
+// A loss in a partition is noticed if any of the following is true:
+//
+//   - The events topic and the outcomes topic do not end with the same command.
+//   - The last records in the local store are no longer in Kafka.
+//   - The records of the last transaction, which the receipt of its offset lists, are no longer in Kafka.
+//   - A consumer's offset, or its checkpoint in PostgreSQL, is beyond the end of the partition. A checkpoint includes
+//     Kafka's leader epoch, so the loss remains visible after new records have been written at the same offsets.
+//
+// # Size limits
+//
+// When Kafka refuses a record, the processor observes the lowest limit of the log's topics, less 64 KiB, for the next
+// ten minutes. If its Kafka user may not describe the topics' settings, it halves its own limit until Kafka accepts the
+// records.
+//
+// The processor discards the value of a record that is in a batch beyond the limits of docs/reference/limits.md, has
+// too many headers, or is larger than both 16 MiB and the largest command plus 1 MiB. It then cannot verify the
+// record's signature, so a sender with a service key gets no reply.
+//
+// If a compressed batch has more than 100,000 records, or their keys and headers alone come near the memory limit, only
+// its last command gets an outcome.
 package processor

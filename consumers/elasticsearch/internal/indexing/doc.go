@@ -44,4 +44,13 @@
 //     compare an index of events, because that would read the whole log again.
 //   - With tenants, a custom search may contain only listed parts, because a list of forbidden parts would soon be
 //     incomplete.
+//
+// A list's index has one replica if the cluster has a second node. If OpenSearch demands the same number of copies in
+// each zone, as Amazon's Multi-AZ with Standby does, cqrsflow creates one copy for each zone instead. It does the same
+// for custom indexes, unless their settings have number_of_replicas.
+//
+// An alias that somebody has removed is added again. Elasticsearch refuses to restore a snapshot of an index under
+// another name unless include_aliases is false, and such a copy is not maintained. After a loss of PostgreSQL, the
+// alias is removed from the former index. An index that was removed from the application keeps its alias, and is
+// reported as unknown once its consumer has been forgotten.
 package indexing

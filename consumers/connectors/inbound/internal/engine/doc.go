@@ -40,4 +40,7 @@
 //
 // Command IDs are derived from the records, so the processor's store replaces an inbox table. A dead letter does not
 // block its key, because foreign garbage is rarely repaired. A record that must block can wait instead.
+//
+// After a crash, a seek to the committed position can repeat the records of about the last second, which are recognized
+// as duplicates.
 package engine
