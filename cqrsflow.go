@@ -89,6 +89,13 @@ type AggregateOption struct{ apply func(*program.Entry) }
 //
 // Policies for the action "tickets.read" decide which rows a caller may see. They can restrict users to the rows to
 // which these users are related (see [decider.Relation]).
+//
+// Times are compared to the microsecond. The createdAt and updatedAt of a row are the recorded times of the stream's
+// first and latest event.
+//
+// A list that is added later is filled from the events in Kafka. Until it has caught up, queries wait, and then fail
+// with [query.ErrBehind]. While a deployment rebuilds a list, a new process reads the previous release's list, which
+// may no longer be updated. Its responses then have the field "filling" and the header "Cqrs-Stale: filling".
 func List(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Entry) { p.Options.List = append([]string{}, fields...) }}
 }
@@ -99,6 +106,8 @@ func List(fields ...string) AggregateOption {
 // "notes.text".
 //
 // Without fields, all string fields are searched. Raise the [ListVersion] when the searched fields change.
+//
+// A word with an apostrophe is also found without the part before it: both "loreal" and "oreal" find "L'Oréal".
 func Search(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Entry) {
 		p.Options.Search = append([]string{}, fields...)
@@ -155,6 +164,10 @@ func PublicList(personalFields ...string) AggregateOption {
 // The command's events must clear the field or move it to a later time, because they would otherwise be appended again
 // and again. That time may be in the past, so that a recurring deadline can catch up after an outage, but it must not
 // be the command's RecordedTime. Any other decision with events is rejected with the code "deadline_unchanged".
+//
+// The field need not be one of those in [List]. Register the handler with [decider.Internal] if only the deadline may
+// send the command. Operators see a deadline as a consumer, which they can pause. Its name consists of the aggregate
+// and the field, such as "invoice.keepUntil" for the field keep_until.
 func Deadline(field string, command proto.Message) AggregateOption {
 	return AggregateOption{func(p *program.Entry) {
 		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})

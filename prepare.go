@@ -53,6 +53,13 @@ import (
 // If a release adds or removes a mark, old and new processes can refuse each other's commands of that type during the
 // rolling update, and HTTP callers get 503. To avoid this, add a new command type.
 //
+// A prepared field can be in a nested message, or in a transaction. The application needs the setting principal.keys,
+// even if policies are off. The function runs for commands from HTTP, the console, deadlines, [Client], inbound topics,
+// publish and import, and it cannot send commands itself. It does not run for a step of a transaction, whose handler
+// sets the fields instead. A command from producer.NewPublisher or another Kafka client is invalid, with the code
+// "not_prepared". To import old prices, or to let staff override a price, add a second command without the mark, and
+// restrict it with a policy or with [decider.Internal].
+//
 // See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/decisions.md#use-external-data for an example.
 func Prepare[C proto.Message](fill func(ctx context.Context, stream event.StreamID, command C) error) Part {
 	var f preparer.Func

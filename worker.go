@@ -17,6 +17,15 @@ import (
 // ctx ends when the App begins to stop. The App waits for 10 s, in which run can still send commands with
 // context.WithoutCancel(ctx). After that, the App stops without the worker, and [App.Run] returns an error that names
 // the worker.
+//
+// A worker can use [App.Pool] for SQL. It does not wait for the read models, so a list can lack the latest streams. It
+// is not a consumer, so operators cannot pause it. The process stays ready while a worker fails, and the Helm chart has
+// an alert for its restarts. With the chart, calls to other systems need networkPolicy.extraEgress.
+//
+// If a recurring job needs a cron expression, a time zone or a history of runs, let a Kubernetes CronJob call a [Route]
+// instead. Check the caller's permission in that route, and keep the idempotency keys, because Kubernetes can start a
+// job twice. A route may take at most one minute, so a longer job must continue where it has stopped when the CronJob
+// retries it.
 func Worker(name string, run func(ctx context.Context, app *App) error) Part {
 	worker := program.Worker{Name: name}
 	if run != nil {

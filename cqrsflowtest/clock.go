@@ -30,6 +30,9 @@ func Now(t testing.TB) time.Time {
 //
 // All tests of the package share the clock, and it never moves back. So a test that calls Advance must not run in
 // parallel with tests that depend on the time, and all tests should compute their times from [Now].
+//
+// The clock also determines when the events of subscribers are retried, and when their RetryFor and that of an inbound
+// topic ends.
 func Advance(t testing.TB, d time.Duration) {
 	t.Helper()
 	if d < 0 {

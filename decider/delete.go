@@ -47,6 +47,10 @@ func Deletable() Option {
 //     days.
 //   - Outbound topics, and whatever subscribers have copied, keep their data until you remove it.
 //
+// A deletion does not shorten rebuilds. In SQL, only the history's views whose names end in _with_deleted show the
+// events. A subscriber can still read the earlier states of the stream, with query.AtVersion. An Elasticsearch index
+// needs no handler for [Deleted]. For reactors and outbound topics, prefer an event of your own before the deletion.
+//
 // See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/decisions.md#delete-a-stream.
 func Delete() *Deleted { return &Deleted{} }
 

@@ -76,6 +76,11 @@ func Named(name string) CommandOption {
 
 // Example sets the JSON example of a command, which the API documentation and the console display. By default, the
 // example is generated from the schema.
+//
+// A preview (GET /v1/{plural}/{id}/preview) calls the command's handler with this example, or else with {}, on the
+// current state of an existing stream that the caller may read. If that body violates the schema, the preview assumes
+// that the command is accepted. It lists the command unless the policies deny it whatever its fields contain, and it
+// does not predict the rejection of a transaction or a prepared command.
 func Example(json string) CommandOption {
 	return commandOptionFunc(func(h *handler) { h.Example = json })
 }
@@ -146,6 +151,9 @@ func Upcast[Old, New proto.Message](f func(old Old, at time.Time) (New, error)) 
 
 // Retire declares that events of type E are obsolete. The events stay in the log and keep their versions, but they are
 // not passed to handlers, projections, reactors or subscribers. Raise the [Version] when you retire a type.
+//
+// The HTTP API shows such an event with the type "retired". To retire only some events of a type, return nil for them
+// from an [Upcast].
 func Retire[E proto.Message]() Option {
 	return optionFunc(func(d *definition) {
 		var e E

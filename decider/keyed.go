@@ -23,6 +23,10 @@ import (
 //
 // A boundary that already has events cannot get a key, not even by a migration, because the log does not show which
 // streams its transactions have read.
+//
+// A migration can remove the key, or change the number of partitions. Keys share processes, so a backlog of commands
+// for one key can delay the other keys of the same process. A custom projection still runs in one process, unless it is
+// parallel.
 func KeyedBoundary(name string) Option {
 	return optionFunc(func(d *definition) {
 		d.typ.Boundary = name

@@ -57,6 +57,10 @@ func Shared() Option {
 //		_, err := student.Aggregate.Do(tx, tx.Stream, &studentv1.Join{Course: cmd.Course})
 //		return err
 //	}
+//
+// The idempotency key and the header If-Match refer to the target. The response contains the target's state, and lists
+// the events with their streams, except for the streams that the caller may not read. To get the states of the other
+// streams, send the header "Prefer: return=all-states", or use producer.WithAllStates.
 func Transaction[C proto.Message](f func(tx *Tx, command C) error, options ...CommandOption) Option {
 	return optionFunc(func(d *definition) {
 		var command C
@@ -140,6 +144,11 @@ func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version ev
 // changed. The rebuild logs existing duplicates, and their streams remain usable. With a constraint, restoring the
 // local store takes longer, because the state of each restored stream must be computed from its events. See
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/limits.md for the cost.
+//
+// The rejection names neither the value nor the other stream, because the caller may not be permitted to see them. To
+// make a combination of fields unique, keep one field in the state that contains both values, such as
+// "room-7/2026-05-04". To find a stream by its value, add the field to cqrsflow.List. With [IgnoreCase], the list's
+// filter also ignores case.
 func Unique(field string, options ...UniqueOption) Option {
 	return uniqueOption(uniqueConstraint{}, field, options)
 }

@@ -26,6 +26,15 @@ import (
 // is true.
 //
 // Do not modify the Metadata of a command or an event, because several events and goroutines may share the map.
+//
+// An inbound topic sets metadata in inbound.Command, `cqrsflow publish` with the flag --metadata, and a Kafka client in
+// the header cqrs-metadata. A subscriber passes on the metadata of its event if it sends a command with its handler's
+// context. A custom route sets metadata in Go, because the header Cqrs-Metadata is not applied to its commands. The
+// commands of deadlines have none. A command with invalid metadata is not sent, and gets the status 400.
+//
+// In SQL, the view history_events has the column metadata, which is JSON without an index. If a command has appended no
+// events, GET /v1/{plural}/{id}/commands/{commandId}?content=true shows its metadata in sent.metadata, until the
+// command expires from Kafka.
 type Metadata map[string]string
 
 // Check returns an error that wraps [ErrInvalid] if m exceeds a limit or contains an invalid key or value.

@@ -22,15 +22,28 @@ type Spec struct {
 	Columns []string
 	// Key returns what identifies a row in all files of this import, such as the number of an invoice. A repeated
 	// import recognizes a row by its key alone. So do not use the row's position, or a value that may be corrected.
+	//
+	// Read a numeric key with [Row.Int], because a spreadsheet may turn 10248 into 10.248 or 10248.0. A hash of the key
+	// stays in the log forever, so the key should not be personal data. A row that has changed since it took effect is
+	// reported with the code row_changed. After the deduplication window, the import notices only another stream or
+	// another type of command.
 	Key func(row *Row) string
 	// Grouped passes all rows with the same key to one call of Commands, at the position of the first of them. By
 	// default, it is an error if two rows have the same key.
+	//
+	// The rows of a group need not be adjacent. So a second import can read a file of invoice lines with the article as
+	// its key, to register each product once.
 	Grouped bool
 	// Independent declares that no row depends on what reactors do for an earlier row, so the import need not wait for
 	// them between rows. The commands of one stream always keep the order of the file.
+	//
+	// An import never waits for other traffic, subscribers or deadlines, so the system can be live. Nor does it wait
+	// after a row whose events no reactor handles.
 	Independent bool
 	// Commands returns the commands for a row, or for a group of rows, in the order in which they must be decided. It
 	// gets at least one row, and may return no commands. To report a wrong value with its column, call [Row.Fail].
+	//
+	// A refused command does not stop the later ones, not even those of the same row.
 	Commands func(rows []*Row) ([]Command, error)
 }
 

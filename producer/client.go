@@ -95,6 +95,10 @@ func WithIdempotencyKey(key string) CommandOption { return CommandOption{key: &k
 
 // WithTime sets when the action happened in the real world. The zero time means the time at
 // which the command is decided.
+//
+// A retry must have the same time as the first attempt, or it counts as a different command. cqrsflow does not use this
+// time to order, deduplicate or retain events, or to decide when a deadline is due. The events of a stream can have
+// such times in any order, whereas their recorded times never decrease.
 func WithTime(t time.Time) CommandOption {
 	return CommandOption{apply: func(c *wire.Command) { c.Time = t }}
 }
@@ -157,6 +161,10 @@ func WithAllStates() CommandOption {
 // can succeed, as after [CodeStreamDeleted], the event becomes a dead letter. A version conflict needs no RetryFor.
 // After a failure that a rolling update can cause, the event waits without a limit. To compensate for a refusal, let
 // the aggregate record it as an event.
+//
+// If a processor of a newer release returns a state with a field that this process does not know, the error wraps
+// [event.ErrOutcomeUnknown], so a subscriber retries its event until the process has been replaced. An HTTP response
+// omits the state in that case.
 func (c *Client[S]) Do(
 	ctx context.Context,
 	stream event.StreamID,
@@ -181,6 +189,10 @@ func (c *Client[S]) Do(
 //
 // The event of a webhook or a deadline ends the wait only with [decider.AwaitAnyCause]. Its outcome lists the event,
 // but may lack its body and the state. A client that uses a [Publisher] knows that option only for its own type.
+//
+// Over HTTP, the header Cqrs-Await does the same. The caller can then await only events of streams that it may read,
+// and gets the details of a follow-up command's rejection only for such a stream. The field awaited.data has the body
+// of the event if the caller may also see the stream's history.
 func (c *Client[S]) Await(
 	ctx context.Context,
 	stream event.StreamID,

@@ -22,6 +22,11 @@ var (
 	// ErrTimeout means that the query itself was too slow. It has exceeded a time limit of PostgreSQL, such as
 	// statement_timeout, or the limit of 15 seconds for any read. Unless the server was overloaded, the same query
 	// will time out again.
+	//
+	// PostgreSQL's transaction_timeout and idle_in_transaction_session_timeout cause this error, too. A query that
+	// exceeds PostgreSQL's temp_file_limit or Elasticsearch's search.max_buckets fails with [event.ErrInvalid] instead.
+	// The error is [event.ErrUnavailable] if a server is unreachable or overloaded, a lock or a connection was not free
+	// in time, a disk is full, an index is not ready, or the query needs an event of a newer release.
 	ErrTimeout = readoptions.ErrTimeout
 	// ErrNotYet means that the stream exists, but not at the requested version or time. Over HTTP, the response is 404
 	// with the code not_yet.

@@ -37,6 +37,9 @@ type Config struct {
 //     PostgreSQL runs the search, so the client finds its change in either case.
 //   - A command with the header "Cqrs-Wait-For: search" responds when the index includes the change. While the index is
 //     unavailable, paused or being filled, the command waits until its timeout, and then reports "behind".
+//
+// The index of a list is filled from the list's rows. Operators see it as a read model with a name such as
+// tickets_search.
 func Part(indexes ...Index) cqrsflow.Part { return Config{}.Part(indexes...) }
 
 // Part is like the function [Part], but uses this configuration.

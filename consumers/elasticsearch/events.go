@@ -28,6 +28,10 @@ import (
 // apply, so the events of hidden streams are indexed, too.
 //
 // The events can belong to several aggregate types, if either all or none of these types have tenants.
+//
+// A document's ID consists of the stream, the event's version and the document's position in the handler's result, so
+// writing it again creates no duplicate. `cqrsflow verify` does not compare an index of events. If somebody has changed
+// its documents, run `cqrsflow projection rebuild`.
 func FromEvents(handlers ...Handler) Documents { return Documents{source: events(handlers)} }
 
 // Handler returns the documents for the events of one type. Create it with [On].

@@ -20,6 +20,8 @@ const maxVersion = 999_999
 //
 // The index is a read model. It is filled in bulk, and rebuilt next to the version that readers see. Other programs,
 // such as Kibana, search the alias "<prefix>-<Name>", which shows the documents of all tenants.
+//
+// While Elasticsearch is down, its disk is full or the index is closed, the events wait in Kafka.
 type Index struct {
 	// Name consists of lower case letters, digits and underscores. It must differ from the names of lists and other
 	// consumers, and must not end in "_search".
@@ -27,6 +29,11 @@ type Index struct {
 	// Version is a number from 1 to 999,999. Raise it to rebuild the index after a change of the Definition or the
 	// Documents. The application does not start if the Definition, the joins or the indexed event types have changed
 	// without it, or if the functions return other documents for a sample of the recorded events.
+	//
+	// If Elasticsearch considers the new Definition invalid, the application does not start either, and the index stays
+	// as it is. If documents of the old index fail in the new one, queries are not switched to it: correct the
+	// Definition and raise Version again, or roll back. After a switch, the old index stays until the next rebuild, or
+	// until `cqrsflow projection drop`.
 	Version int
 	// Definition is a JSON object with "mappings" and, optionally, "settings", as in Elasticsearch's request to create
 	// an index. The field "cqrsflow" is reserved, and the mappings cannot set "_source" or "_routing".

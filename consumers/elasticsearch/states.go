@@ -49,6 +49,9 @@ func newViewOf[V, S proto.Message](aggregate *decider.Aggregate[S]) viewOf {
 // stream, the failure is logged instead, so that the other documents are still updated. The missing document is tried
 // again when its stream or the joined stream changes next. Until then, `cqrsflow consumer list` shows the problem, and
 // the metric cqrsflow_consumer_failing is 1.
+//
+// The index is rebuilt whenever one of the lists that it reads is rebuilt. `cqrsflow verify` names the documents that
+// somebody has changed, and its flag --heal rebuilds the index.
 func From[S, V proto.Message](
 	aggregate *decider.Aggregate[S], document func(source *Source, view V) any, joins ...Joiner,
 ) Documents {
@@ -98,6 +101,10 @@ type Joined[V proto.Message] struct{ join *join }
 // joined aggregate needs a list, too. Its stream belongs to the same tenant, unless the aggregate is [decider.Shared].
 //
 // Each change of a joined stream writes all documents that refer to it again.
+//
+// A join follows one reference, in one direction. An order can include its customer, but not a further stream that the
+// customer refers to. Nor can a customer's document collect all orders that refer to that customer. In a unit test,
+// provide the joined stream with the method Set.
 func Join[V, S proto.Message](aggregate *decider.Aggregate[S], field string) Joined[V] {
 	return Joined[V]{&join{target: newViewOf[V](aggregate), field: field}}
 }

@@ -30,6 +30,12 @@ type Spec struct {
 	Name string
 	// SchemaVersion is the version number of the projection, starting at 1. Raise it when you change the tables or the
 	// way in which events are applied. A new version of the read model is then built before readers see it.
+	//
+	// A change that needs no rebuild, such as a new SQL index, can instead be a further migration file with a higher
+	// number, which is run on the existing tables. In a deployment without `cqrsflow migrate`, a query that needs a new
+	// column gets 503 until the new version has caught up, and so does a query that reads or joins a new projection.
+	// `cqrsflow projection rollback` cannot undo a change of SchemaVersion, because the previous tables need the
+	// previous code. Roll back the deployment instead.
 	SchemaVersion int
 	// Migrations contains the numbered SQL files that create the tables, in the format of goose.
 	Migrations fs.FS
@@ -107,6 +113,9 @@ type Spec struct {
 // Part adds a projection to an application. It runs in the process role "project". Like the built-in projections, it
 // has migrations, rebuilds, a dead-letter queue and metrics, and it supports the header Cqrs-After. If the Spec is
 // invalid, the application fails to start with an error that wraps [event.ErrConfig].
+//
+// If the projection is removed from the application, queries of its SQL views fail. Its tables remain until `cqrsflow
+// consumer forget` deletes them.
 func Part(spec Spec) (p part.Part) {
 	hidden.Set[any](&p, spec)
 	return p

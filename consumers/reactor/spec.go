@@ -81,6 +81,9 @@ func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamI
 
 // OnEach is like [On], but for an event that causes several commands, such as one for each line of an order. The
 // IDs of several commands to one stream depend on their order.
+//
+// Each command is decided separately, so some can be accepted while others are rejected. The commands of one handler
+// have the same type. For commands of different types, register several handlers for the same event.
 func OnEach[E, C proto.Message](react func(e *event.Recorded, body E) iter.Seq2[event.StreamID, C]) Handler {
 	if react == nil {
 		return Handler{Event: codec.NameOf[E](), Command: codec.NameOf[C]()} // reported when the application starts

@@ -64,6 +64,12 @@ type Handler struct {
 //
 // If the function returns commands of several types, use proto.Message for C, and pass an empty message of each type as
 // commands, as in Raw(handle, &depotv1.Scan{}, &depotv1.Dispatch{}). Otherwise omit commands.
+//
+// If data that the function looks up does not exist yet ([event.ErrNotFound]), return [consumers.Later]. If another
+// server reports an outage, for example with the status 503, wrap [event.ErrUnavailable], or the outage causes dead
+// letters. If the function sets [Command.ID], the same record should always yield the same command, or a repeated
+// record becomes a needless dead letter. So use the record's timestamp instead of the current time, and
+// [cqrsflow.Prepare] for data that changes.
 func Raw[C proto.Message](
 	handle func(ctx context.Context, record *kgo.Record) (Command[C], error),
 	commands ...proto.Message,
@@ -125,6 +131,9 @@ func JSON[V any, C proto.Message](
 
 // Protobuf is like [JSON] for values in protobuf's binary format. V must be the type of a generated message. A value
 // with the framing of a schema registry needs [Registered].
+//
+// To write a test record, pass - as the value of `cqrsflow inbound produce`, and pipe in the output of `protoc
+// --encode` or `buf convert`.
 func Protobuf[V, C proto.Message](
 	handle func(ctx context.Context, record *kgo.Record, value V) (Command[C], error),
 	commands ...proto.Message,

@@ -7,6 +7,16 @@
 // Inbound topics are read by the role "api". See
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/external-topics.md#read-a-topic for a guide and for the
 // limits of the guarantees.
+//
+// One process at a time reads a topic. It reads only committed records, and processes different keys in parallel. While
+// one partition has no leader, the others wait. Records without a key are sent in the order in which they are read, but
+// do not wait for a record that has failed. When the topic gets more partitions, keys move, and Kafka no longer knows
+// their order. cqrsflow merges the partitions by timestamp, so the order across a move can be wrong if the timestamps
+// are not the exact times of writing, if the earlier record is behind an open transaction, or if two producers disagree
+// on the key's partition.
+//
+// The progress is stored in PostgreSQL, and copied to the consumer group <prefix>.inbound.<name>.offsets. The topic's
+// owner can monitor that group, but changing its offsets does not move the inbound topic.
 package inbound
 
 import (
@@ -34,6 +44,8 @@ type Spec struct {
 	On Handler
 	// RetryOn lists the codes of the rejections that mean that a record has come too early, such as "order_not_found".
 	// Such a record waits, as after consumers.Later. After another rejection, the record becomes a dead letter.
+	//
+	// A record also waits if a policy denies its command, or if its stream is damaged.
 	RetryOn []string
 	// RetryFor is how long a record may wait before it becomes a dead letter. The default is 24 hours. The pause
 	// between two attempts doubles from a second to five minutes.

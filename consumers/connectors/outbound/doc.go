@@ -15,4 +15,8 @@
 //
 // Outbound topics run in the role "react". Only `cqrsflow dev` and package cqrsflowtest create the topic. While the
 // topic is missing or may not be written, its events wait, and the rest of the application works.
+//
+// The topic rejects a record that is too large, has no key in a compacted topic, or has a timestamp out of range. When
+// the topic gets more partitions, they are used within seconds. As with any producer, a key can then move, and Kafka
+// does not order its records across the two partitions.
 package outbound

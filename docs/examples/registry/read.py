@@ -7,7 +7,8 @@
     python read.py 127.0.0.1:9092
 
 The third argument of ProtobufDeserializer can be a SchemaRegistryClient, for Confluent's own registry. The deserializer
-works without one, because the class of the message is known.
+works without one, because the class of the message is known. Pass none with Apicurio 2.3, which ignores the client's
+request for format=serialized.
 """
 import sys
 

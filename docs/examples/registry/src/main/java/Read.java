@@ -11,6 +11,8 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 /**
  * Prints the sample shop's orders as they were paid, with Apicurio's deserializer for protobuf. The arguments are a broker
  * and the URL of the registry (its own API, such as http://registry:8080/apis/registry/v2).
+ *
+ * <p>The deserializer needs a class. With DynamicMessage, it expects the type's name in a format of its own.
  */
 public final class Read {
   static final String TOPIC = "cqrsflow.order.events";
