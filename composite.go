@@ -24,6 +24,10 @@ type Composite struct {
 }
 
 // CompositePart is one request of a [Composite].
+//
+// The request has the caller's headers. Its response must be JSON of at most 4 MiB, or empty: a redirect or another
+// format counts as a failure with 502. If a backend's error is not a problem, the part's problem has the backend's
+// status, and its message in "detail". A part cannot be a composite route itself.
 type CompositePart struct {
 	// Name is the key under which the JSON object contains this part's response. An empty response, such as one with
 	// the status 204, is null. The names "errors" and "query" are reserved.
@@ -35,6 +39,9 @@ type CompositePart struct {
 	//
 	// The value of a query parameter can come from the caller's query ("/v1/orders?limit={query.limit}"). The parameter
 	// is left out if the caller omits it. The route rejects query parameters that no part uses.
+	//
+	// The values of fields are escaped. If a field is missing, the part fails with 404. The name of a field can have
+	// any characters except white space and . { } / ? & = #.
 	Get string
 	// Optional lets the route succeed if this part fails or times out. The part is then null, and the key "errors" maps
 	// the part's name to its error response (an RFC 9457 problem). If a required part fails, the route returns only
@@ -47,7 +54,7 @@ type CompositePart struct {
 
 const defaultCompositeTimeout = 10 * time.Second
 
-// Compose adds a [Composite] route.
+// Compose adds a [Composite] route. If there is no gateway, the "api" role serves it.
 func Compose(c Composite) Part {
 	r := compose.Route{Path: c.Path, Summary: c.Summary, Timeout: cmp.Or(c.Timeout, defaultCompositeTimeout)}
 	for _, p := range c.Parts {

@@ -37,7 +37,7 @@ type Config struct {
 
 	// Authenticate returns the sender of a request to the App's handler. An error rejects the request with 401, or with
 	// 503 if it wraps event.ErrUnavailable. Access tokens of the accounts and oidc features are accepted without
-	// calling Authenticate.
+	// calling Authenticate. For an anonymous caller, return the zero principal.
 	//
 	// Authenticate is called concurrently. It is called again with the same request before each message of a live
 	// query, and the live query ends if the result differs.

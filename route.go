@@ -14,10 +14,11 @@ import (
 //
 // The request's body is exactly as it was sent, and r.PathValue returns the variables of the path. Commands and reads
 // through app act as the route's principal, which principal.FromContext(r.Context()) returns. They need the
-// request's context, or one that is derived from it: a call with context.Background() fails.
+// request's context, or one that is derived from it, also by context.WithoutCancel: a call with context.Background()
+// fails.
 //
 // The response is sent when the handler has returned nil, so it cannot be streamed. Its Content-Type is never guessed:
-// the default is text/plain.
+// the default is text/plain. It is not cached unless the handler sets Cache-Control.
 //
 // If the handler returns an error, the caller gets a problem (RFC 9457) with a trace ID instead:
 //

@@ -39,6 +39,9 @@ type Users interface{ string | []string }
 // The names of built-in attributes and columns, such as id, tenant, version and state, are reserved. An aggregate can
 // have up to 8 relations. https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/policies.md#relations is the
 // guide.
+//
+// If a policy names a group of actions, such as Action::"read", the relation is empty for the read models that do not
+// have it.
 func Relation[S proto.Message, U Users](name string, f func(state S) U) Option {
 	return optionFunc(func(d *definition) {
 		var state S

@@ -31,7 +31,10 @@ type Spec[T any] struct {
 	// some rows, and the scope does not restrict a statement, the query fails with status 500.
 	//
 	// Callers do not get the rows that they may see only because of other relations. If no rows remain for a caller,
-	// the query is denied.
+	// the query is denied. So a query without Relations is only for callers who may see all rows.
+	//
+	// Policies for a custom projection can use the relations that its queries name. Such a relation has one user,
+	// unless an aggregate declares a relation of the same name with several users.
 	Relations map[string]string
 	// Public lets callers without a login reach the query, also as a live query. The default is
 	// false. A policy must still permit "<model>.read" to any principal or to Anonymous; otherwise these callers get

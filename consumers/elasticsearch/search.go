@@ -46,7 +46,17 @@ type Hit[D any] struct {
 // cqrsflow.FromContext.
 //
 // If the streams belong to tenants, the search sees only the documents of the caller's tenant. Search then refuses all
-// parts of a request that are not known to respect that limit, such as suggesters and global aggregations.
+// parts of a request that are not known to respect that limit, such as suggesters and global aggregations. It allows
+// these parts, without scripts and without lookups of other documents:
+//
+//   - In the request: query, post_filter, aggs, sort, highlight, collapse, size, from, search_after, min_score,
+//     track_total_hits, track_scores and _source.
+//   - Queries: match and its variants, multi_match, simple_query_string, term, terms, range, prefix, wildcard, regexp,
+//     fuzzy, exists, geo_distance, geo_bounding_box, geo_shape, distance_feature, bool, constant_score, dis_max,
+//     boosting and nested.
+//   - Buckets: terms with a min_doc_count of at least 1, filter, filters, histogram, date_histogram, range, date_range,
+//     geo_distance, geohash_grid, geotile_grid, missing, nested and reverse_nested.
+//   - Metrics: avg, sum, min, max, stats, value_count, cardinality, percentiles, geo_bounds, geo_centroid and top_hits.
 //
 // The error wraps [event.ErrUnavailable] if the index cannot be used at the moment, query.ErrTimeout if the search
 // takes too long, [event.ErrInvalid] if it is too large or has too many buckets, and [event.ErrConfig] if the

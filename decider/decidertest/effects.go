@@ -19,7 +19,8 @@ import (
 // for example, remove a person from a block list. The checks in this file find such rules.
 
 // AllowErasureEffects returns a TB with which scenarios accept that an erasure changes certain decisions. Use it if the
-// change is intended, as for a reminder that is no longer sent to an erased address.
+// change is intended, as for a reminder that is no longer sent to an erased address. That an erased unique value
+// becomes free is never reported.
 //
 // A name is the full name of a command, or the name of an attribute or a relation. Each failure states its name.
 //

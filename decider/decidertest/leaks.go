@@ -7,7 +7,7 @@ import (
 
 // IgnoreLeaks returns a TB with which scenarios do not report personal data in the given places. Use it for a value
 // that is derived from personal data but identifies nobody. If a value only happens to equal a personal value, change
-// the data of the test instead.
+// the data of the test instead. It does not affect the check of the marks when an application starts.
 //
 // A place is the full name of a field, the code of a rejection, or the name of an aggregate for the IDs of its streams.
 // Each failure states its place.

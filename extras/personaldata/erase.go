@@ -39,6 +39,11 @@ import (
 //
 // Errors wrap [query.ErrDenied], [event.ErrInvalid], [event.ErrNoTenant], [event.ErrConfig], [event.ErrUnavailable] or
 // the error of ctx. Erase is safe for concurrent use, also for the same subject.
+//
+// When a release marks further fields, the projection "personal_data" is rebuilt automatically to find their earlier
+// events. Until then, erasures are pending, and exports fail. An erasure also stays pending while a consumer that it
+// needs is paused. The server logs each erasure and export at the level info, with the principal, the tenant, the
+// subject's ID and the result.
 func Erase(ctx context.Context, app *cqrsflow.App, subject string, aggregates ...string) (Receipt, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {

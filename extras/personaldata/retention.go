@@ -13,7 +13,7 @@ import (
 )
 
 // The values of Remainder.Place for the copies of clear text.
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/personal-data.md describes them.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/personal-data.md lists them.
 const (
 	placeCommands       = "commands"
 	placeOutcomes       = "outcomes"

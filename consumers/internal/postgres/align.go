@@ -176,7 +176,8 @@ func (a *aligner) missing(ctx context.Context, ends, reached []rebuild.Checkpoin
 		end, exists := activeAt[partitionKeyOf(checkpoint)]
 		if exists && end.TopicID != checkpoint.TopicID {
 			return nil, fmt.Errorf("%w: the log %s was replaced or recovered between the two versions of %s, so they "+
-				"cannot be compared", event.ErrInvalid, checkpoint.Aggregate, a.model.Name())
+				"cannot be compared; rebuild the active version first",
+				event.ErrInvalid, checkpoint.Aggregate, a.model.Name())
 		}
 		if !hasRead(ends, checkpoint.Aggregate) {
 			continue

@@ -73,7 +73,8 @@ func (c *call) checkHandshake() error {
 	case c.handshake == nil:
 		return nil
 	case !c.route.WebSocket:
-		return httpserver.Malformed("This route does not allow WebSockets.")
+		return httpserver.Malformed("This route does not allow WebSockets. " +
+			"It needs websocket: true in the routes file.")
 	case c.handshake.key == "" || c.r.ContentLength != 0 || !c.r.ProtoAtLeast(1, 1):
 		return httpserver.Malformed("A WebSocket handshake needs HTTP/1.1 and Sec-WebSocket-Key, and has no body.")
 	}

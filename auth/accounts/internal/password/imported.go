@@ -59,7 +59,8 @@ func parseImported(hash string) (matcher, error) {
 	}
 
 	return nil, errors.New("must be a bcrypt hash of 60 characters that begins with $2a$, $2b$ or $2y$, " +
-		"or a PHC string that begins with $argon2id$v=19$ or $argon2i$v=19$")
+		"or a PHC string that begins with $argon2id$v=19$ or $argon2i$v=19$; remove a prefix such as " +
+		"Django's argon2 and bcrypt$, or Spring's {bcrypt}")
 }
 
 func parseBcrypt(hash, costText string) (matcher, error) {

@@ -46,7 +46,7 @@ const anyKey = "*"
 
 func notAllowed(path string) error {
 	return fmt.Errorf("%s is not allowed in an index with tenants, because it could reveal other tenants' data; "+
-		"docs/guides/tenants.md lists what is allowed", path)
+		"the documentation of elasticsearch.Search lists what is allowed", path)
 }
 
 // with adds keys that have the same rule. Their names are separated by spaces.
