@@ -30,6 +30,12 @@ type Spec struct {
 	Name string
 	// SchemaVersion is the version number of the projection, starting at 1. Raise it when you change the tables or the
 	// way in which events are applied. A new version of the read model is then built before readers see it.
+	//
+	// A change that needs no rebuild, such as a new SQL index, can instead be a further migration file with a higher
+	// number, which is run on the existing tables. In a deployment without `cqrsflow migrate`, a query that needs a new
+	// column gets 503 until the new version has caught up, and so does a query that reads or joins a new projection.
+	// `cqrsflow projection rollback` cannot undo a change of SchemaVersion, because the previous tables need the
+	// previous code. Roll back the deployment instead.
 	SchemaVersion int
 	// Migrations contains the numbered SQL files that create the tables, in the format of goose.
 	Migrations fs.FS
@@ -47,6 +53,10 @@ type Spec struct {
 	// Beside Apply, On has only the handlers for decider.Forgotten and decider.Deleted. Unless Raw is set, they are
 	// required if Apply receives the events of an aggregate type that has personal fields, or is deletable. Such a
 	// handler runs after Apply has got all events up to the handler's event.
+	//
+	// PostgreSQL cannot store the character NUL, so commands that contain it are invalid. If your handlers or older
+	// events can contain it anyway, Apply must pass text through [CleanText], and JSON through [CleanJSON]. With On,
+	// cqrsflow does that for all string arguments.
 	//
 	// If an event can never be applied, Apply should return the result of consumers.DeadLetter. It may return
 	// PostgreSQL's errors unchanged. After consumers.DeadLetter, an error that the data of an event causes, or a panic,
@@ -103,6 +113,9 @@ type Spec struct {
 // Part adds a projection to an application. It runs in the process role "project". Like the built-in projections, it
 // has migrations, rebuilds, a dead-letter queue and metrics, and it supports the header Cqrs-After. If the Spec is
 // invalid, the application fails to start with an error that wraps [event.ErrConfig].
+//
+// If the projection is removed from the application, queries of its SQL views fail. Its tables remain until `cqrsflow
+// consumer forget` deletes them.
 func Part(spec Spec) (p part.Part) {
 	hidden.Set[any](&p, spec)
 	return p

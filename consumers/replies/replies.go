@@ -4,7 +4,8 @@
 //
 // A reply is delivered at least once. A command that has neither a valid signature nor a trusted topic gets no reply,
 // because its sender is not known.
-// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md.
+// See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-authentication.md#give-the-service-a-reply-topic.
 package replies
 
 import (
@@ -30,6 +31,9 @@ import (
 type Config struct {
 	// Topics contains an entry "SERVICE=TOPIC" for each service that gets replies. Write "TENANT/SERVICE=TOPIC" for a
 	// service whose key belongs to one tenant. On real servers, cqrsflow does not create these topics.
+	//
+	// The role project logs a warning for each service of a trusted topic that has no entry. For this check, it also
+	// needs the setting principal.trusted_topics, which the Helm chart passes to it.
 	Topics []string `key:"replies.topics" help:"Reply topics of services, as SERVICE=TOPIC, or TENANT/SERVICE=TOPIC for the key of one tenant. All processes with the role project or api need the same value."`
 }
 

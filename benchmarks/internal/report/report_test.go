@@ -44,9 +44,26 @@ func TestComparisonCombinesTheRounds(t *testing.T) {
 	assert.Equal(t, want, sample().comparison())
 }
 
+func TestHeadlinesOmitLatePaymentsAndLowerRates(t *testing.T) {
+	late := results.Figure{Part: results.PartBacklog, Case: results.LatePayments, Program: results.Cqrsflow, Brokers: 1}
+	light := results.Figure{Part: results.PartLatency, Case: "10", Program: results.Cqrsflow, Brokers: 1}
+	all := append(sample(), figures{{Figure: late, Rate: 12_000}, {Figure: light, Latencies: []float64{2}}}...)
+
+	assert.NotEqual(t, all.comparison(), all.headlines())
+	assert.Equal(t, sample().comparison(), all.headlines())
+}
+
 func TestAWarmUpThatHitItsLimitIsShown(t *testing.T) {
 	assert.Contains(t, sample().latencyRounds(), "60 s, not quiet (20% of a core)")
 	assert.Contains(t, sample().environments(), "the warm-up of cqrsflow hit its limit")
+}
+
+func TestRunsInTheSameEnvironmentShareARow(t *testing.T) {
+	run := func(part, commit string) results.Result {
+		return results.Result{Figure: results.Figure{Part: part}, Commit: commit, Environment: "2 cores"}
+	}
+	table := figures{run(results.PartBacklog, "a"), run(results.PartKills, "b")}.environments()
+	assert.Equal(t, "| Parts | Environment |\n|---|---|\n| backlog, kills | 2 cores |\n", table)
 }
 
 func TestSnapshotsHaveARatioOfTheirOwn(t *testing.T) {

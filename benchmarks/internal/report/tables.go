@@ -59,7 +59,26 @@ func (m *markdown) text() string {
 
 // comparison is the main table, with all programs on one broker.
 func (f figures) comparison() string {
+	return f.brokers(1).comparisonTable()
+}
+
+// headlines has only one row of the main table for each part: the prompt payments, the highest rate, and the kills.
+func (f figures) headlines() string {
 	f = f.brokers(1)
+	rates := f.rates()
+	return f.where(func(r results.Result) bool {
+		switch r.Part {
+		case results.PartBacklog:
+			return r.Case == results.PromptPayments
+		case results.PartLatency:
+			return r.Case == rates[len(rates)-1]
+		default:
+			return true
+		}
+	}).comparisonTable()
+}
+
+func (f figures) comparisonTable() string {
 	table := markdown{{"From the topic to the row, on one broker"}}
 	for _, program := range programs {
 		table[0] = append(table[0], titles[program])
@@ -262,9 +281,10 @@ func warmUpCell(w results.WarmUp) string {
 	}
 }
 
-// environments shows when and on what the parts were measured, and any settings that were added to a program.
+// environments shows on what the parts were measured, and any settings that were added to a program. Only the file of
+// results has the time and the commit of a run.
 func (f figures) environments() string {
-	describe := func(r results.Result) [2]string {
+	describe := func(r results.Result) string {
 		environment := r.Environment
 		if len(r.Flags) > 0 {
 			environment += "; " + titles[r.Program] + " with `" + strings.Join(r.Flags, " ") + "`"
@@ -273,14 +293,14 @@ func (f figures) environments() string {
 			environment += "; the warm-up of " + titles[r.Program] + " hit its limit"
 		}
 
-		return [2]string{r.Run.Format("2006-01-02"), environment}
+		return environment
 	}
 
-	table := markdown{{"Date", "Parts", "Environment"}}
+	table := markdown{{"Parts", "Environment"}}
 	for _, description := range distinct(f, describe) {
 		same := f.where(func(r results.Result) bool { return describe(r) == description })
 		parts := distinct(same, func(r results.Result) string { return r.Part })
-		table.add(description[0], strings.Join(parts, ", "), description[1])
+		table.add(strings.Join(parts, ", "), description)
 	}
 
 	return table.text()

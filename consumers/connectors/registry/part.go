@@ -7,8 +7,7 @@
 //
 // While the registry is unavailable or rejects the credentials, records and events wait. A record with an unknown or
 // incompatible schema, or with a wrong body, becomes a dead letter. See
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/inbound.md and
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/outbound.md.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/external-topics.md#use-a-schema-registry.
 package registry
 
 import (
@@ -28,6 +27,9 @@ import (
 type Config struct {
 	// URL is the base URL of the registry's API, such as "http://registry:8081". The roles "api" and "react" need it.
 	// With the embedded Kafka it is optional, and the topics that use the registry wait without it.
+	//
+	// If the registry has contexts, the schema of an inbound record is looked up in the context of the subject
+	// "<topic>-value". For a topic with other subjects, end the URL with "/contexts/.NAME".
 	URL string `key:"foreign_registry.url" format:"http" help:"Base URL of the registry's API, such as http://registry:8081. The roles 'api' and 'react' need it."`
 	// Username is the user name for basic authentication. By default, requests have no credentials.
 	Username string `key:"foreign_registry.username" help:"User name for the registry."`
@@ -52,7 +54,7 @@ func (c Config) Part() cqrsflow.Part {
 		Settings: config.Section{
 			Title: "Schema registry of foreign topics",
 			About: "The registry with the schemas of inbound and outbound topics (registry.Part). See " +
-				"docs/guides/inbound.md.",
+				"docs/guides/external-topics.md#use-a-schema-registry.",
 			Struct: c,
 		},
 	})

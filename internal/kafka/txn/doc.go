@@ -33,9 +33,25 @@
 //   - The group coordinator rejects step 3 unless the member and its generation are current (KIP-447). Once it has
 //     accepted the offsets, the partition's next owner waits until the transaction has ended.
 //   - The session does not commit if a partition was revoked after the poll.
-//   - A producer whose requests may still arrive is never used again (ADR 49). It is replaced by a new producer with
+//   - A producer whose requests may still arrive is never used again (late.go). It is replaced by a new producer with
 //     the same transactional ID and a higher epoch. A transaction is aborted in the same way.
 //
-// ADR 49 explains the design of the session. The package also ends transactions that hang ([Hanging], repeat.go, ADR
-// 23), and removes members from a group ([Member], [Remove], ADR 29).
+// Appending without transactions would be faster, but the safety of the log would then depend on a lease.
+//
+// The package also ends transactions that hang ([Hanging], repeat.go), and removes members from a group ([Member],
+// [Remove], ADR 29).
+//
+// Without permissions on the cluster, a hanging transaction can be ended only by the process that ran it, also after a
+// restart with the same instance name. If that process never returns, the partition waits for an administrator, and the
+// other processes log a warning.
+//
+// The doctor aborts an empty transaction with the ID <prefix>.doctor-<random> (trial.go), to find brokers that cannot
+// reach each other's inter-broker listener. Running processes are not affected.
+//
+// Processes probe each other. If a probe proves that a process is gone, because its address refuses connections or
+// belongs to a new process, the probing process removes the dead process from the consumer groups. A probe that only
+// times out proves nothing, because the other process might just be busy.
+//
+// After each change of a leader, the first writes can wait once for up to replica.fetch.wait.max.ms, because a follower
+// replica begins to fetch the partition from the new leader only after its current fetch from that broker has returned.
 package txn
