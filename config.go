@@ -184,7 +184,10 @@ type ProcessorConfig struct {
 	DedupAge time.Duration `key:"processor.dedup_age"`
 	// SnapshotEvents is the number of events in a partition, over all its streams, after which the changed states are
 	// written to the snapshots topic. That also happens after ten minutes. It does not affect the snapshots in the
-	// processor's local store. The default is 100,000.
+	// processor's local store, whose intervals have no setting. The default is 100,000.
+	//
+	// With a lower number, a new process has fewer events to read after the snapshots, but more snapshots are written
+	// to Kafka. Keep the default unless restoring a partition takes too long.
 	SnapshotEvents int `key:"processor.snapshot_events"`
 	// Reject lists commands to reject without deciding them, because the aggregate loops or crashes on them. Each entry
 	// is a position ("order/3@17"), a stream ("order/o-1") or a command type ("order.v1.PayOrder").

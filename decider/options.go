@@ -64,7 +64,8 @@ func AwaitAnyCause() Option {
 // customers must not see.
 //
 // The function f must be pure. If it returns nil, the stream is hidden from clients. If the aggregate has a list,
-// raise cqrsflow.ListVersion when you change the function or its message.
+// raise cqrsflow.ListVersion when you change the function or its message. The list stores the function's result, so
+// callers get the old rows until it has been rebuilt.
 func View[S, V proto.Message](f func(state S) V) Option {
 	return optionFunc(func(d *definition) {
 		var state S
