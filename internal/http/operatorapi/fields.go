@@ -1,7 +1,6 @@
 package operatorapi
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -81,26 +80,30 @@ func instant(value *time.Time, name, about string) field {
 	return f
 }
 
-// number is a required whole number. mistake is the message for any other value.
-func number(value *int, name, about, mistake string) field {
-	return field{api.TextParam(name, about).AsRequired(), strconv.Itoa(*value), func(call *api.Call) {
-		var err error
-		if *value, err = strconv.Atoi(call.Params.Text(name)); err != nil {
-			call.Params.Fail(name, mistake)
+// number is a whole number, with the range and the default of an api.NumberParam. mistake is the message for any other
+// value. A client always sends it.
+func number[T int | int64](value *T, param api.Param, mistake string) field {
+	return field{param, strconv.FormatInt(int64(*value), 10), func(call *api.Call) {
+		if !call.Params.Has(param.Name) && !param.Required {
+			byDefault, _ := param.Schema.Default.(int)
+			*value = T(byDefault)
+			return
 		}
+
+		n, err := strconv.ParseInt(call.Params.Text(param.Name), 10, 64)
+		minimum, maximum := param.Schema.Minimum, param.Schema.Maximum
+		if err != nil || minimum != nil && float64(n) < *minimum || maximum != nil && float64(n) > *maximum {
+			call.Params.Fail(param.Name, mistake)
+		}
+
+		*value = T(n)
 	}}
 }
 
-// limit is the size of a page. A client must set it.
+// limit is the size of a page.
 func limit(value *int) field {
 	param := api.NumberParam("limit", "Maximum number of items.", 1, jobs.MaxLimit, jobs.DefaultLimit)
-	return field{param, strconv.Itoa(*value), func(call *api.Call) {
-		var err error
-		*value, err = strconv.Atoi(cmp.Or(call.Params.Text("limit"), strconv.Itoa(jobs.DefaultLimit)))
-		if err != nil || *value < 1 || *value > jobs.MaxLimit {
-			call.Params.Fail("limit", fmt.Sprintf("must be a number from 1 to %d", jobs.MaxLimit))
-		}
-	}}
+	return number(value, param, fmt.Sprintf("must be a number from 1 to %d", jobs.MaxLimit))
 }
 
 func cursor(value *string) field { return longText(value, "cursor", api.CursorParam.Description) }

@@ -168,7 +168,7 @@ var (
 		fields: func(r *operator.VersionRequest) []field {
 			return []field{
 				consumerInPath(&r.Projection),
-				number(&r.Version, "version", "The number of the retired version.",
+				number(&r.Version, api.TextParam("version", "The number of the retired version.").AsRequired(),
 					"must be the number of a retired version"),
 			}
 		},
