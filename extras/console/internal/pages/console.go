@@ -164,6 +164,10 @@ type call struct {
 	*Console
 	w http.ResponseWriter
 	r *http.Request
+	// zone is the time zone of the page.
+	zone zone
+	// typed contains what the user has entered into a form that the page shows again.
+	typed url.Values
 	// session is the user's session, or nil if no user is logged in. sessionChanged is true if the session cookie must
 	// be sent again.
 	session        *session
@@ -182,7 +186,7 @@ func (c *Console) serve(w http.ResponseWriter, r *http.Request, handle func(*cal
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	current := &call{Console: c, w: w, r: r}
+	current := &call{Console: c, w: w, r: r, zone: zoneOf(r)}
 	current.session = current.readSession()
 	if current.session == nil {
 		current.session = current.customLoginSession()
@@ -243,6 +247,7 @@ func withForm(handle func(*call) error) func(*call) error {
 			return badRequest("The form could not be read.")
 		}
 
+		c.typed = c.r.PostForm
 		return handle(c)
 	}
 }

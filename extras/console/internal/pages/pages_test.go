@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -907,12 +908,12 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 	}
 
 	var source strings.Builder
-	for _, name := range []string{
-		"login.go", "provider.go", "links.go", "home.go", "find.go", "commands.go",
-		"streams.go", "related.go", "send.go", "queries.go", "lists.go", "experiments.go", "users.go", "account.go",
-		"consumers.go", "refusals.go", "view.go", "jobs.go", "operations.go", "redo.go", "jobchange.go",
-		"finished.go",
-	} {
+	names, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		b, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -923,7 +924,7 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 
 	for _, f := range files {
 		if name := strings.TrimSuffix(f.Name(), ".html"); !strings.Contains(source.String(), `"`+name+`"`) &&
-			name != "parts" && name != "jobparts" {
+			!strings.HasSuffix(name, "parts") {
 			t.Errorf("no page uses %s", f.Name())
 		}
 	}
@@ -950,7 +951,7 @@ func TestAStreamOffersOnlyTheDaysOnWhichItExisted(t *testing.T) {
 		t.Run(age.String(), func(t *testing.T) {
 			p := start(t, age).get(path)
 			expectPage(t, p, http.StatusOK)
-			if got := strings.Count(p.body, "data-ago="); got != want {
+			if got := strings.Count(p.body, "o-1?at="); got != want {
 				t.Errorf("the page offers %d days, want %d", got, want)
 			}
 		})

@@ -25,7 +25,6 @@ func TestScript(t *testing.T) {
 	}
 
 	run := exec.CommandContext(t.Context(), node, "testdata/console.test.js")
-	run.Env = append(os.Environ(), "TZ=Asia/Kolkata")
 	if out, err := run.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -39,7 +38,7 @@ func TestLinksThatKeepTheFocus(t *testing.T) {
 	}
 
 	links := regexp.MustCompile(`<a [^>]*data-here[^>]*>`).FindAllString(string(source), -1)
-	if len(links) != 9 {
+	if len(links) != 8 {
 		t.Errorf("there are %d such links", len(links))
 	}
 

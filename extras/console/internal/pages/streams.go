@@ -465,7 +465,12 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 func (c *call) selectedState(data *streamData, path string, latest stateAt) (stateAt, error) {
 	query := c.r.URL.Query()
 	if text := query.Get("at"); text != "" {
-		at, err := parsePeriodEnd(text)
+		isPicked := query.Has("picked") && len(text) == len(minuteLayout)
+		if isPicked { // A time picker omits seconds that are zero, but does not mean the whole minute.
+			text += ":00"
+		}
+
+		at, err := c.zone.end(text)
 		if err != nil {
 			data.Note = "“" + text +
 				"” is not a time such as 2026-01-31 or 2026-01-31 12:00. This is the latest version."

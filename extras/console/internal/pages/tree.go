@@ -53,7 +53,7 @@ func nodeOf(value gjson.Result) *node {
 	case gjson.String:
 		result.Text = value.Str
 		if at := timeOf(value.Str); !at.IsZero() {
-			result.Text, result.At = formatTime(at), at
+			result.Text, result.At = utc.format(at, exactLayout), at
 		}
 	case gjson.Number:
 		result.Text = plainNumber(value.Raw)
@@ -116,8 +116,9 @@ type line struct {
 	Stream string
 	// IsEmpty is true for an empty text, list or object.
 	IsEmpty bool
-	// Was is the previous text if Change is "changed".
-	Was string
+	// Was is the previous text if Change is "changed". WasAt is set if that text is a time.
+	Was   string
+	WasAt time.Time
 	// Change is "added", "removed", "changed" or empty. "folded" stands for unchanged items that are left out; Text is
 	// their number.
 	Change string
@@ -240,7 +241,7 @@ func (d *differ) diffNode(depth int, before, after *node) []line {
 	case before.Items == nil && after.Items == nil:
 		l := lineOf(after, depth, "")
 		if before.Text != after.Text {
-			l.Change, l.Was = "changed", before.Text
+			l.Change, l.Was, l.WasAt = "changed", before.Text, before.At
 		}
 
 		return []line{l}

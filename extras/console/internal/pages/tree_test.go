@@ -91,7 +91,7 @@ func TestMoments(t *testing.T) {
 		"2026-05-01 10:00":                 true,
 		"2026-05-01T12:00+02:00":           true,
 		"2026-05-01 09:59":                 false,
-		formatTime(happened):               true,
+		utc.format(happened, exactLayout):  true,
 		"2026-05-01T10:00:05.123":          true,
 		"2026-05-01 10:00:05.122":          false,
 		"2026-05-01 10:00:05.123455":       false,
@@ -99,7 +99,7 @@ func TestMoments(t *testing.T) {
 		"2026-05-01T10:00:05.123456Z":      true,
 		"2026-05-01T12:00:05.123455+02:00": false,
 	} {
-		at, err := parsePeriodEnd(text)
+		at, err := utc.end(text)
 		if err != nil || happened.After(at) == want {
 			t.Errorf("%s is %v, %v", text, at, err)
 		}
@@ -111,13 +111,13 @@ func TestMoments(t *testing.T) {
 	}
 
 	for _, text := range []string{"", "yesterday", "2026-13-01", "12:00"} {
-		if at, err := parsePeriodEnd(text); err == nil {
+		if at, err := utc.end(text); err == nil {
 			t.Errorf("%q is %v", text, at)
 		}
 	}
 }
 
-// Numbers have no exponents, and times have a place of their own, so that the script can make them local.
+// Numbers have no exponents, and times have a place of their own, so that a page can show them in its zone.
 func TestNumbersAndTimes(t *testing.T) {
 	lines := plainLines(parseTree([]byte(`{"small":2.6e-06,"large":1.5E3,"text":"1e3","at":"2026-05-01T10:00:00Z"}`)))
 	if lines[0].Text != "0.0000026" || lines[1].Text != "1500" || lines[2].Text != "1e3" || lines[3].At.IsZero() {

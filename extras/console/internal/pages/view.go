@@ -1,10 +1,7 @@
 package pages
 
 import (
-	"bytes"
-	"crypto/sha256"
 	"embed"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"html/template"
@@ -14,7 +11,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -24,11 +20,8 @@ import (
 //go:embed templates/*.html
 var templateFiles embed.FS
 
-//go:embed assets
-var assetFiles embed.FS
-
 // views are the templates of the pages by name, each combined with the layout.
-type views map[string]*template.Template
+type views map[string]*view
 
 // page is the data of every template.
 type page struct {
@@ -50,21 +43,18 @@ type page struct {
 	Product               string
 	// Lists are the aggregates that have a list.
 	Lists []aggregate
+	// ReloadUnlessZone is the browser's time zone as far as the server knows it. If that is wrong, the script reloads the
+	// page. It is empty for a page that has no times, or whose reload would repeat a form.
+	ReloadUnlessZone string
 }
 
 // parseViews parses the embedded templates, with the functions that they can call.
 func parseViews() (views, error) {
 	funcs := template.FuncMap{
-		"asset":  assetPath,
-		"at":     timeHTML,
-		"minute": minuteHTML,
-		"second": func(t time.Time) template.HTML { return timeHTML(t.Truncate(time.Second)) },
-		"local":  func(t time.Time) string { return t.UTC().Format("2006-01-02T15:04") },
-		"stamp":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
-		"day":    func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) },
-		"time":   formatDuration,
-		"rate":   formatRate,
-		"title":  capitalize,
+		"asset": assetPath,
+		"time":  formatDuration,
+		"rate":  formatRate,
+		"title": capitalize,
 		// The alerts of the Helm chart link to the same pages.
 		"runbook": func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
 		"short":   func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
@@ -89,8 +79,13 @@ func parseViews() (views, error) {
 		// The command line and the API's document have the same text.
 		"finishedCaveat": func() string { return jobs.FinishedCaveat },
 	}
-	shared := []string{"templates/layout.html", "templates/parts.html", "templates/jobparts.html"}
-	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, shared...)
+	shared, err := fs.Glob(templateFiles, "templates/*parts.html")
+	if err != nil {
+		return nil, err
+	}
+
+	shared = append(shared, "templates/layout.html")
+	base, err := template.New("").Funcs(funcs).Funcs(new(renderer).funcs()).ParseFS(templateFiles, shared...)
 	if err != nil {
 		return nil, fmt.Errorf("console: %w", err)
 	}
@@ -117,7 +112,7 @@ func parseViews() (views, error) {
 			return nil, fmt.Errorf("console: %w", err)
 		}
 
-		parsed[name] = t
+		parsed[name] = &view{source: t}
 	}
 
 	return parsed, nil
@@ -201,6 +196,10 @@ func (c *call) render(view string, data page) error {
 	data.Session = c.session
 	data.Product = c.cfg.Product
 	if c.session != nil && c.session.Access != "" {
+		if c.r.Method == http.MethodGet {
+			data.ReloadUnlessZone = zoneOf(c.r).String()
+		}
+
 		if known := c.cachedCatalog(); known != nil {
 			data.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.HasList })
 		}
@@ -210,15 +209,19 @@ func (c *call) render(view string, data page) error {
 		data.Done = doneMessages[c.r.URL.Query().Get("done")]
 	}
 
-	var html bytes.Buffer
-	if err := c.views[view].ExecuteTemplate(&html, "layout", data); err != nil {
+	if c.r.Method == http.MethodPost {
+		data.Live = 0 // A refresh would request the address of the form's action.
+	}
+
+	html, err := c.views[view].execute(c, data)
+	if err != nil {
 		return fmt.Errorf("page %s: %w", view, err)
 	}
 
 	c.writeCookies()
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	c.w.WriteHeader(max(data.Status, http.StatusOK))
-	_, _ = c.w.Write(html.Bytes()) // fails only if the caller has gone
+	_, _ = c.w.Write(html) // fails only if the caller has gone
 	return nil
 }
 
@@ -272,53 +275,4 @@ func (c *call) fail(err error) {
 		c.cfg.Logger.Error("page failed", "error", err)
 		http.Error(c.w, shown.Title, status)
 	}
-}
-
-// assetVersions are hashes of the assets, by name. They are part of the assets' URLs, so browsers can cache each
-// version.
-var assetVersions = func() map[string]string {
-	out := map[string]string{}
-	files, err := fs.ReadDir(assetFiles, "assets")
-	if err != nil {
-		panic(err) // cannot happen, because the assets are embedded
-	}
-
-	for _, file := range files {
-		content, err := assetFiles.ReadFile("assets/" + file.Name())
-		if err != nil {
-			panic(err)
-		}
-
-		sum := sha256.Sum256(content)
-		out[file.Name()] = hex.EncodeToString(sum[:6])
-	}
-
-	return out
-}()
-
-func assetPath(name string) string { return Root + "/assets/" + name + "?v=" + assetVersions[name] }
-
-// assetContentTypes maps the file extensions of the assets to their content types.
-var assetContentTypes = map[string]string{
-	".css": "text/css; charset=utf-8",
-	".js":  "text/javascript; charset=utf-8",
-	".svg": "image/svg+xml",
-}
-
-// asset serves a stylesheet, script or icon.
-func (c *call) asset() error {
-	name := c.r.PathValue("name")
-	b, err := assetFiles.ReadFile("assets/" + name)
-	if err != nil {
-		return notFound("This file does not exist.")
-	}
-
-	h := c.w.Header()
-	h.Set("Content-Type", assetContentTypes[path.Ext(name)])
-	if c.r.URL.Query().Get("v") == assetVersions[name] {
-		h.Set("Cache-Control", "public, max-age=31536000, immutable")
-	}
-
-	_, _ = c.w.Write(b) // fails only if the caller has gone
-	return nil
 }

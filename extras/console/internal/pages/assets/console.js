@@ -1,61 +1,6 @@
 // This script saves clicks and keeps pages up to date. Every page also works without it.
 "use strict";
 
-// If a page was opened from another site, the browser sent no cookie and got the login page. A request from this page
-// sends it.
-if (document.querySelector("[data-login]")) {
-  fetch(location.href, { method: "HEAD" }).then((response) => {
-    if (!response.redirected) return;
-    const loggedIn = !new URL(response.url).pathname.startsWith("/console/login");
-    if (loggedIn) location.replace(response.url);
-  }, () => {});
-}
-
-// Links in emails have their token after the #, because browsers do not send that part to a server. The token is also
-// removed from the browser's history.
-function takeToken() {
-  const field = document.getElementById("token"), token = new URLSearchParams(location.hash.slice(1)).get("token");
-  if (!field || !token) return;
-  field.value = token;
-  field.parentElement.hidden = true;
-  history.replaceState(null, "", location.pathname);
-}
-takeToken();
-addEventListener("hashchange", takeToken);
-
-// The server writes times in UTC. localize converts them to local time with the same precision.
-const pad2 = (n) => String(n).padStart(2, "0");
-const day = (t) => `${t.getFullYear()}-${pad2(t.getMonth() + 1)}-${pad2(t.getDate())}`;
-const zone = (t) => {
-  const minutes = -t.getTimezoneOffset(), hours = Math.trunc(Math.abs(minutes) / 60);
-  return `${minutes < 0 ? "-" : "+"}${pad2(hours)}:${pad2(Math.abs(minutes) % 60)}`;
-};
-function localize(root) {
-  for (const element of root.querySelectorAll("time[datetime]")) {
-    const t = new Date(element.getAttribute("datetime"));
-    if (isNaN(t)) continue;
-    const millis = String(t.getMilliseconds()).padStart(3, "0");
-    const text = `${day(t)} ${pad2(t.getHours())}:${pad2(t.getMinutes())}:${pad2(t.getSeconds())}.${millis}`;
-    element.title = `${element.textContent} UTC`;
-    element.textContent = text.slice(0, element.textContent.length);
-  }
-  for (const element of root.querySelectorAll("[data-zone]")) {
-    element.textContent = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  }
-  for (const input of root.querySelectorAll("input[data-at]")) { // a time in UTC, for a picker that has no time zone
-    const t = new Date(input.dataset.at);
-    if (!isNaN(t)) input.setAttribute("value", `${day(t)}T${pad2(t.getHours())}:${pad2(t.getMinutes())}`);
-  }
-  for (const link of root.querySelectorAll("a[data-ago]")) { // the end of a day in the local time zone
-    const t = new Date();
-    t.setDate(t.getDate() - link.dataset.ago);
-    const address = new URL(link.getAttribute("href"), location.href);
-    address.searchParams.set("at", day(t) + zone(t));
-    link.setAttribute("href", address.pathname + address.search);
-    if (link.dataset.ago > 1) link.textContent = `Last ${t.toLocaleDateString("en", { weekday: "long" })}`;
-  }
-}
-
 // morph updates a node to match another node. Unchanged nodes are not replaced, so they keep the focus, the selection
 // and their scroll position.
 function morph(now, next) {
@@ -64,13 +9,14 @@ function morph(now, next) {
     if (now.data !== next.data) now.data = next.data;
     return;
   }
+  const isEdited = now.type !== "range" && now.value !== now.defaultValue;
   for (const { name } of [...now.attributes]) {
     if (!next.hasAttribute(name) && name !== "open") now.removeAttribute(name);
   }
   for (const { name, value } of [...next.attributes]) {
     if (now.getAttribute(name) !== value) now.setAttribute(name, value);
   }
-  if (now.nodeName === "INPUT" && now !== document.activeElement && next.hasAttribute("value")) {
+  if (now.nodeName === "INPUT" && !isEdited && now !== document.activeElement && next.hasAttribute("value")) {
     now.value = next.getAttribute("value");
   }
   let here = now.firstChild;
@@ -106,13 +52,16 @@ async function load(address, headers = {}) {
     const response = await fetch(address, { headers, signal: request.signal });
     if (response.status === 304) return false;
     if (response.status >= 500) throw new Error(response.statusText);
-    const next = new DOMParser().parseFromString(await response.text(), "text/html").getElementById("main");
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    const next = page.getElementById("main");
     if (response.redirected || !next) {
       location.assign(address);
       return false;
     }
     etag = response.headers.get("ETag");
-    localize(next);
+    // Another tab may have changed the time zone.
+    const zone = document.getElementById("zone"), nextZone = page.getElementById("zone");
+    if (zone && nextZone) morph(zone, nextZone);
     morph(main, next);
     prepare();
     drawLag();
@@ -226,7 +175,6 @@ function drawLag() {
   chart.hidden = false;
 }
 
-localize(document);
 prepare();
 drawLag();
 if (main.dataset.live) {
@@ -249,17 +197,6 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   stop();
   show(link.href);
-});
-
-// A picker that shows local time is sent with its time zone. The other pickers are labelled as UTC.
-document.addEventListener("submit", (event) => {
-  for (const input of event.target.querySelectorAll("input[data-at]")) {
-    if (!input.value) continue;
-    const value = input.value + zone(new Date(input.value));
-    const sent = Object.assign(document.createElement("input"), { type: "hidden", name: input.name, value });
-    input.removeAttribute("name");
-    event.target.append(sent);
-  }
 });
 
 // The slash key focuses the search box, unless the user is typing in a form field.

@@ -31,7 +31,6 @@ class Node {
   replaceWith(next) { this.parent.insertBefore(next, this); this.remove(); }
   replaceChildren(text) { this.textContent = text; }
   all() { return this.childNodes.flatMap((c) => [c, ...c.all()]); }
-  querySelectorAll(selector) { return selector.startsWith("time") ? this.all().filter((n) => n.nodeName === "TIME") : []; }
   querySelector() { return null; }
   closest() { return null; }
 }
@@ -108,10 +107,4 @@ const [refresh, showAge] = ticks;
   await settled();
   assert.equal(fetched.length, before + 1);
   assert.equal(age.hidden, true);
-
-  // Times are local, with as many digits.
-  const time = new Node("TIME", { datetime: "2026-05-01T10:00:00Z" }, [text("2026-05-01 10:00")]);
-  respond = shows(page(time));
-  await refresh();
-  assert.equal(main.childNodes[3].textContent, "2026-05-01 15:30");
 })();
