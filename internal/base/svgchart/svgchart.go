@@ -271,7 +271,8 @@ func Histogram(title string, sorted []float64, mark float64, formatTick func(flo
 		barHeight := float64(count) / float64(maxCount) * maxBarHeight
 		binStart := low + float64(i)*(high-low)/bins
 		chart.rect(margin+float64(i)*width+width*gapShare, gridBottom-barHeight, width*barShare, barHeight, "plot-bar",
-			fmt.Sprintf("%s to %s: %d", formatTick(binStart), formatTick(binStart+(high-low)/bins), count))
+			fmt.Sprintf("%s to %s: %d", formatTick(withoutNoise(binStart)),
+				formatTick(withoutNoise(binStart+(high-low)/bins)), count))
 	}
 
 	chart.line(xOf(mark), markTop, xOf(mark), markBottom, "plot-axis")
@@ -303,11 +304,18 @@ func ticksOf(low, high float64) []float64 {
 
 	var ticks []float64
 	for multiple := math.Floor(low/step + tolerance); ; multiple++ {
-		ticks = append(ticks, multiple*step)
+		ticks = append(ticks, withoutNoise(multiple*step))
 		if multiple*step >= high-step*tolerance {
 			return ticks
 		}
 	}
+}
+
+// withoutNoise removes the rounding error of a computed number, such as 0.6000000000000001 for 3 × 0.2.
+func withoutNoise(v float64) float64 {
+	const digits = 14
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64) // it was just formatted
+	return rounded
 }
 
 // truncate shortens a label that is too long.

@@ -2,14 +2,10 @@ package pages
 
 import (
 	"errors"
-	"fmt"
-	"html/template"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
-
-	"rsc.io/qr"
 )
 
 // profile is the logged-in user, as the API returns it.
@@ -38,19 +34,14 @@ type accountData struct {
 		Methods                        []string
 		StartedAt, LastSeenAt, Expires time.Time
 	}
-	// Enrolment is set only on the page that shows the secret key of a new second factor.
-	Enrolment *enrolment
-	// Activating is true if the page must show the form for the activation code again, because the last code was
-	// rejected.
-	Activating    bool
-	RecoveryCodes []string
-	Problem       *problem
+	secrets
+	// IsActivating is true if the last code for the activation of the second factor was rejected.
+	IsActivating bool
 }
 
-func (c *call) account() error { return c.accountPage(&accountData{}) }
-
-// accountPage loads the user's profile and sessions into data, and renders the page.
-func (c *call) accountPage(data *accountData) error {
+// account shows the user's profile and sessions.
+func (c *call) account() error {
+	data := &accountData{}
 	sessions := struct{ Items any }{Items: &data.Sessions}
 	err := c.concurrently(
 		func(c *call) error { return c.get("/v1/me", &data.Me) },
@@ -60,100 +51,103 @@ func (c *call) accountPage(data *accountData) error {
 		return err
 	}
 
-	// The page has the status of the problem, if there is one. Zero means 200 OK.
-	status := 0
-	if data.Problem != nil {
-		status = min(data.Problem.Status, http.StatusInternalServerError)
+	// After a mistyped code, the user can try another one.
+	data.IsActivating = c.failure != nil && strings.HasPrefix(c.failure.Code, "totp_code_")
+	wantsSecrets := data.IsActivating || c.r.URL.Query().Has("secrets")
+	if found, ok := secretsCookie.get(c); ok && wantsSecrets && found.User == data.Me.ID {
+		data.secrets = found
 	}
 
-	return c.render("account", page{Title: "Your account", Active: "account", Status: status, Data: data})
+	// The second factor may have been activated or removed since.
+	if data.Me.MFA.TOTP {
+		data.Enrolment = nil
+	} else {
+		data.RecoveryCodes = nil
+	}
+
+	return c.render("account", page{Title: "Your account", Active: "account", Data: data})
 }
 
 // changeAccount performs an action on the user's own account.
 func (c *call) changeAccount() error {
-	form := c.r.PostForm
 	action := c.r.PathValue("action")
-	data := &accountData{}
-	var err error
-	switch action {
-	case "end":
-		_, err = c.requestAsUser(http.MethodDelete, "/v1/auth/sessions/"+url.PathEscape(form.Get("session")), nil, nil)
-	case "others":
-		_, err = c.requestAsUser(http.MethodDelete, "/v1/auth/sessions", nil, nil)
-	case "name":
-		_, err = c.requestAsUser(http.MethodPost, "/v1/me/name", map[string]string{"name": form.Get("name")}, nil)
-		if err == nil {
-			c.session.Name = strings.TrimSpace(form.Get("name"))
-			c.sessionChanged = true
-		}
-	case "address":
-		_, err = c.requestAsUser(http.MethodPost, "/v1/me/email", map[string]string{
-			"email": strings.TrimSpace(form.Get("email")),
-		}, nil)
-	case "language":
-		_, err = c.requestAsUser(http.MethodPost, "/v1/me/language", map[string]string{
-			"language": strings.TrimSpace(form.Get("language")),
-		}, nil)
-	case "delete":
-		if form.Get("sure") == "" {
-			return badRequest("Tick the box to confirm that you no longer need this account.")
-		}
-
-		if _, err = c.requestAsUser(http.MethodDelete, "/v1/me", nil, nil); err == nil {
-			c.session, c.sessionChanged = nil, true
-			return c.toLogin("gone")
-		}
-	case "password":
-		_, err = c.requestAsUser(http.MethodPost, "/v1/auth/password",
-			map[string]string{"current": form.Get("current"), "new": form.Get("new")}, nil)
-	case "enrol":
-		_, err = c.requestAsUser(http.MethodPost, "/v1/auth/mfa/totp", nil, &data.Enrolment)
-	case "activate":
-		_, err = c.requestAsUser(http.MethodPost, "/v1/auth/mfa/totp/activate",
-			map[string]string{"code": form.Get("code")}, data)
-	case "codes":
-		_, err = c.requestAsUser(http.MethodPost, "/v1/auth/mfa/recovery-codes", nil, data)
-	case "remove":
-		_, err = c.requestAsUser(http.MethodDelete, "/v1/auth/mfa/totp", nil, nil)
-	default:
-		return notFound("This action does not exist.")
+	if action == "delete" {
+		return c.deleteAccount()
 	}
 
-	switch {
-	case errors.As(err, &data.Problem) && data.Problem.Status < http.StatusInternalServerError:
-		data.Activating = strings.HasPrefix(data.Problem.Code, "totp_code_") // the user can try another code
-		return c.accountPage(data)
-	case err != nil:
+	shown := secrets{User: c.session.User}
+	if err := c.requestAccountChange(action, &shown); err != nil {
 		return err
-	case data.Enrolment != nil || data.RecoveryCodes != nil: // the secret and the codes are shown only once
-		return c.accountPage(data)
+	}
+
+	if action == "name" {
+		c.session.Name = strings.TrimSpace(c.r.PostForm.Get("name"))
+		c.sessionChanged = true
+	}
+
+	if shown.Enrolment != nil || shown.RecoveryCodes != nil {
+		secretsCookie.set(c, shown) // They are far smaller than the limit of a cookie.
+		return c.redirect(Root + "/account?secrets=" + action)
 	}
 
 	return c.redirect(Root + "/account?done=" + action)
 }
 
-// enrolment is a second factor that has yet to be activated.
-type enrolment struct{ URI, Secret string }
-
-// QRCode returns the QR code for authenticator apps. It is empty if the URI is too long for a QR code.
-func (e *enrolment) QRCode() template.HTML {
-	code, err := qr.Encode(e.URI, qr.M)
-	if err != nil {
-		return ""
+// requestAccountChange sends the request of an action, and stores the secrets of its response.
+func (c *call) requestAccountChange(action string, shown *secrets) error {
+	form := c.r.PostForm
+	trimmed := func(name string) map[string]string { return map[string]string{name: strings.TrimSpace(form.Get(name))} }
+	send := func(method, path string, in, out any) error {
+		_, err := c.requestAsUser(method, path, in, out, c.once()...)
+		return err
 	}
 
-	const margin = 4 // scanners need an empty border
-	var path strings.Builder
-	for y := range code.Size {
-		for x := range code.Size {
-			if code.Black(x, y) {
-				fmt.Fprintf(&path, "M%d %dh1v1h-1z", x+margin, y+margin)
-			}
+	switch action {
+	case "end":
+		return send(http.MethodDelete, "/v1/auth/sessions/"+url.PathEscape(form.Get("session")), nil, nil)
+	case "others":
+		return send(http.MethodDelete, "/v1/auth/sessions", nil, nil)
+	case "name":
+		return send(http.MethodPost, "/v1/me/name", trimmed("name"), nil)
+	case "address":
+		return send(http.MethodPost, "/v1/me/email", trimmed("email"), nil)
+	case "language":
+		return send(http.MethodPost, "/v1/me/language", trimmed("language"), nil)
+	case "password":
+		passwords := map[string]string{"current": form.Get("current"), "new": form.Get("new")}
+		err := send(http.MethodPost, "/v1/auth/password", passwords, nil)
+		if p, ok := errors.AsType[*problem](err); ok && p.Code == "invalid_credentials" {
+			p.Errors = []fieldError{{Field: "current", Message: "is not your password"}}
 		}
+
+		return err
+	case "enrol":
+		return send(http.MethodPost, "/v1/auth/mfa/totp", nil, &shown.Enrolment)
+	case "activate":
+		return send(http.MethodPost, "/v1/auth/mfa/totp/activate", trimmed("code"), shown)
+	case "codes":
+		return send(http.MethodPost, "/v1/auth/mfa/recovery-codes", nil, shown)
+	case "remove":
+		return send(http.MethodDelete, "/v1/auth/mfa/totp", nil, nil)
 	}
 
-	size := code.Size + 2*margin
-	const format = `<svg class="qr" role="img" aria-label="QR code for an authenticator app" viewBox="0 0 %d %[1]d">` +
-		`<path fill="#fff" d="M0 0h%[1]dv%[1]dh-%[1]dz"/><path d="%s"/></svg>`
-	return template.HTML(fmt.Sprintf(format, size, path.String())) //nolint:gosec // only numbers are inserted
+	return notFound("This action does not exist.")
+}
+
+func (c *call) deleteAccount() error {
+	if c.r.PostForm.Get("sure") == "" {
+		return invalidField("sure", "Tick the box to confirm that you no longer need this account.")
+	}
+
+	reason := "gone"
+	_, err := c.requestAsUser(http.MethodDelete, "/v1/me", nil, nil, c.once()...)
+	if errors.Is(err, errSessionEnded) { // An earlier submission of this form would have ended the session, too.
+		reason = "maybe-gone"
+	} else if err != nil {
+		return err
+	}
+
+	secretsCookie.delete(c)
+	c.session, c.sessionChanged = nil, true
+	return c.toLogin(reason)
 }

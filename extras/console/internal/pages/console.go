@@ -114,13 +114,13 @@ func (c *Console) routes() http.Handler {
 	private := func(pattern string, h func(*call) error) { public(pattern, requireLogin(h)) }
 	public("GET "+Root+"/assets/{name}", (*call).asset)
 	public("GET "+Root+"/login", (*call).loginPage)
-	public("POST "+Root+"/login", (*call).login)
+	public("POST "+Root+"/login", formOf((*call).loginForm, (*call).login))
 	public("GET "+Root+"/login/code", (*call).codePage)
-	public("POST "+Root+"/login/code", (*call).submitCode)
+	public("POST "+Root+"/login/code", formOf((*call).codePage, (*call).submitCode))
 	public("GET "+providerLoginPath+"{provider}", (*call).loginWithProvider)
 	public("POST "+Root+"/logout", (*call).logout)
 	public("GET "+Links+"/{page}", (*call).link)
-	public("POST "+Links+"/{page}", (*call).followLink)
+	public("POST "+Links+"/{page}", formOf((*call).link, (*call).followLink))
 
 	private("GET "+Root+"/{$}", (*call).home)
 	private("GET "+Root+"/find", (*call).find)
@@ -152,7 +152,7 @@ func (c *Console) routes() http.Handler {
 	private("GET "+Root+"/users/{id}", (*call).user)
 	private("POST "+Root+"/users/{id}/{action}", withForm((*call).administer))
 	private("GET "+Root+"/account", (*call).account)
-	private("POST "+Root+"/account/{action}", withForm((*call).changeAccount))
+	private("POST "+Root+"/account/{action}", formOf((*call).account, (*call).changeAccount))
 	private(Root+"/", func(*call) error { return notFound("This page does not exist.") })
 	mux.Handle("GET "+Root, http.RedirectHandler(Root+"/", http.StatusSeeOther))
 	mux.Handle("GET /{$}", http.RedirectHandler(Root+"/", http.StatusSeeOther)) // a gateway has no other page there
@@ -168,6 +168,12 @@ type call struct {
 	zone zone
 	// typed contains what the user has entered into a form that the page shows again.
 	typed url.Values
+	// isRestored is true if typed comes from a draft.
+	isRestored bool
+	// failure is the reason why the submitted form has failed, if formOf shows its page again.
+	failure *problem
+	// afterLogin is set if the submitted form needs a new login. It is the address that shows the form again.
+	afterLogin string
 	// session is the user's session, or nil if no user is logged in. sessionChanged is true if the session cookie must
 	// be sent again.
 	session        *session
@@ -214,42 +220,49 @@ func (c *call) run(handle func(*call) error) (err error) {
 }
 
 // requireLogin redirects users who are not logged in to the login page. After the login, they return to the requested
-// page.
+// page, or to the form that they have submitted.
 func requireLogin(handle func(*call) error) func(*call) error {
 	return func(c *call) error {
-		onlyCustomLogin := c.cfg.Login != nil && c.cfg.WithoutAccounts && len(c.cfg.Providers) == 0
+		isForm := c.r.Method == http.MethodPost
 		switch {
-		case c.session == nil && onlyCustomLogin:
+		case c.isLoggedIn():
+		case isForm:
+			return c.notSent()
+		case c.hasOnlyCustomLogin():
 			return &problem{
 				Status: http.StatusUnauthorized,
 				Code:   "unauthenticated",
 				Title:  "Not logged in",
 				Detail: "Log in to the application, and then open this page again.",
 			}
-		case c.session == nil || c.session.Access == "":
+		default:
 			return c.toLogin("")
 		}
 
-		err := handle(c)
-		if errors.Is(err, errSessionEnded) {
-			c.session, c.sessionChanged = nil, true
-			return c.toLogin("ended")
+		if isForm {
+			draftCookie.delete(c) // Otherwise, Back would lead to a page that says that the form was not sent.
+		} else {
+			c.restoreDraft()
 		}
 
-		return err
+		switch err := handle(c); {
+		case !errors.Is(err, errSessionEnded):
+			return err
+		case isForm:
+			return c.notSent()
+		}
+
+		c.session, c.sessionChanged = nil, true
+		return c.toLogin("ended")
 	}
 }
 
-// withForm parses the request's form before it calls the handler.
-func withForm(handle func(*call) error) func(*call) error {
-	return func(c *call) error {
-		if err := c.r.ParseForm(); err != nil {
-			return badRequest("The form could not be read.")
-		}
+// isLoggedIn reports whether the request has a session whose login is complete.
+func (c *call) isLoggedIn() bool { return c.session != nil && c.session.Access != "" }
 
-		c.typed = c.r.PostForm
-		return handle(c)
-	}
+// hasOnlyCustomLogin reports whether the console has no login page, because the application logs users in.
+func (c *Console) hasOnlyCustomLogin() bool {
+	return c.cfg.Login != nil && c.cfg.WithoutAccounts && len(c.cfg.Providers) == 0
 }
 
 // toLogin redirects to the login page. reason is a key of loginMessages, or empty.

@@ -49,7 +49,11 @@ func (c *call) link() error {
 		return notFound("This page does not exist.")
 	}
 
-	return c.render(name, page{Title: l.title, Data: loginData{}})
+	if l.needsLogin && c.isLoggedIn() {
+		c.restoreDraft()
+	}
+
+	return c.render(name, page{Title: l.title, IsPublic: true})
 }
 
 // followLink sends the submitted form of a linkPage to the API.
@@ -60,50 +64,41 @@ func (c *call) followLink() error {
 		return notFound("This page does not exist.")
 	}
 
-	data := loginData{
-		Email: strings.TrimSpace(c.r.PostFormValue("email")),
-		Name:  strings.TrimSpace(c.r.PostFormValue("name")),
-		Token: strings.TrimSpace(c.r.PostFormValue("token")),
-	}
-	if _, token, ok := strings.Cut(data.Token, "#token="); ok { // the user has pasted the whole link
-		data.Token = token
+	body := map[string]string{}
+	for _, field := range target.fields {
+		body[field] = c.r.PostForm.Get(field)
+		if field != "new" && field != "password" {
+			body[field] = strings.TrimSpace(body[field])
+		}
 	}
 
-	given := map[string]string{
-		"email":    data.Email,
-		"name":     data.Name,
-		"token":    data.Token,
-		"new":      c.r.PostFormValue("new"),
-		"password": c.r.PostFormValue("password"),
-	}
-	body := map[string]string{}
-	for _, f := range target.fields {
-		body[f] = given[f]
+	if _, token, ok := strings.Cut(body["token"], "#token="); ok { // the user has pasted the whole link
+		body["token"] = token
 	}
 
 	err := errSessionEnded // remains if the page needs a login and there is no session
 	if !target.needsLogin {
-		_, err = c.request(http.MethodPost, target.api, body, nil)
-	} else if c.session != nil && c.session.Access != "" {
-		_, err = c.requestAsUser(http.MethodPost, target.api, body, nil)
+		_, err = c.request(http.MethodPost, target.api, body, nil, c.once()...)
+	} else if c.isLoggedIn() {
+		draftCookie.delete(c)
+		_, err = c.requestAsUser(http.MethodPost, target.api, body, nil, c.once()...)
 	}
 
-	if errors.Is(err, errSessionEnded) {
-		err = &problem{
+	switch rejection, isProblem := errors.AsType[*problem](err); {
+	case err == nil:
+		return c.redirect(Links + "/" + name + "?done=" + name)
+	case isProblem && strings.HasPrefix(rejection.Code, "token_"):
+		c.typed.Del("token") // the form prompts for another token
+	case errors.Is(err, errSessionEnded):
+		c.session, c.sessionChanged = nil, true
+		c.afterLogin, _ = c.saveDraft()
+		return &problem{
 			Status: http.StatusUnauthorized,
 			Code:   "unauthenticated",
-			Title:  "Log in first",
-			Detail: "Log in as the user who requested this change. Then open the link again.",
+			Title:  "Not sent",
+			Detail: "Log in as the user who requested this change. You then return to this page.",
 		}
 	}
 
-	if err == nil {
-		return c.redirect(Links + "/" + name + "?done=" + name)
-	}
-
-	if rejection, ok := errors.AsType[*problem](err); ok && strings.HasPrefix(rejection.Code, "token_") {
-		data.Token = "" // the form prompts for another token
-	}
-
-	return c.renderFormError(name, target.title, data, err)
+	return err
 }

@@ -65,6 +65,8 @@ type cell struct {
 	Number bool
 	// Status is true for the value of a field named "status".
 	Status bool
+	// Tree is set for an object or an array in the result of a query.
+	Tree []line
 }
 
 // maxColumns is how many fields of a state fit side by side.

@@ -8,13 +8,10 @@ import (
 	"strings"
 )
 
-// loginData is the data of the login pages, and of the targets of links in emails.
+// loginData is the data of the login pages.
 type loginData struct {
 	// Next is the page to open after the login. Why is a text from loginMessages, or empty.
-	Email, Name, Next, Why string
-	// Token is the token from a link in an email.
-	Token   string
-	Problem *problem
+	Next, Why string
 	// LogoutURL is where the user can also log out of the provider that they had logged in with.
 	LogoutURL string
 }
@@ -22,12 +19,16 @@ type loginData struct {
 // loginMessages explain why a user was redirected to the login page. The key is the URL parameter "why".
 var loginMessages = map[string]string{
 	"ended":   "Your session has ended. Log in again.",
+	"unsent":  "Your session has ended, so the form was not sent. Log in to return to it.",
+	"again":   "Log in again to return to your form.",
 	"out":     "You have logged out.",
 	"lost":    "You have logged out here, but the API did not respond. Log in to end the session on your account page.",
 	"kept":    "You have logged out here, but your provider has not ended the session. Log out there, too.",
 	"late":    "The login took too long, or was started in another browser. Try again.",
 	"refused": "The login has failed. The reason is in the console's log.",
 	"gone":    "Your account has been deleted.",
+	"maybe-gone": "Your session has ended. If you have pressed the button twice, your account has been deleted. " +
+		"Otherwise, log in to delete it.",
 	"large": "Your provider's token is too large, probably because you are in many groups. Ask its administrator " +
 		"to include fewer groups in the token.",
 	"cookie": "Your browser has not stored the session cookie. Use https or http://localhost; Safari always " +
@@ -35,97 +36,112 @@ var loginMessages = map[string]string{
 }
 
 func (c *call) loginPage() error {
-	q := c.r.URL.Query()
-	if c.session != nil && c.session.Access != "" {
-		return c.redirect(safeRedirectTarget(q.Get("next")))
+	if c.isLoggedIn() {
+		return c.redirect(safeRedirectTarget(c.r.FormValue("next")))
 	}
 
+	return c.loginForm()
+}
+
+func (c *call) loginForm() error {
 	return c.render("login", page{
-		Title: "Log in",
+		Title:    "Log in",
+		IsPublic: true,
 		Data: loginData{
-			Next:      q.Get("next"),
-			Why:       loginMessages[q.Get("why")],
-			LogoutURL: c.providerLogoutURL(q.Get("from")),
+			Next:      c.r.FormValue("next"),
+			Why:       loginMessages[c.r.FormValue("why")],
+			LogoutURL: c.providerLogoutURL(c.r.FormValue("from")),
 		},
 	})
 }
 
 func (c *call) login() error {
-	data := loginData{Email: strings.TrimSpace(c.r.PostFormValue("email")), Next: c.r.PostFormValue("next")}
 	var issued tokens
 	_, err := c.request(http.MethodPost, "/v1/auth/login", map[string]string{
-		"email":    data.Email,
+		"email":    strings.TrimSpace(c.r.PostFormValue("email")),
 		"password": c.r.PostFormValue("password"),
-	}, &issued)
+	}, &issued, c.once()...)
 	if err != nil {
-		return c.renderFormError("login", "Log in", data, err)
+		return err
 	}
 
 	if issued.MFARequired {
 		c.session = &session{Challenge: issued.Challenge}
 		c.sessionChanged = true
-		return c.redirect(Root + "/login/code?" + url.Values{"next": {data.Next}}.Encode())
+		return c.redirect(Root + "/login/code?" + url.Values{"next": {c.r.FormValue("next")}}.Encode())
 	}
 
-	return c.startSession(&issued, data.Next)
+	return c.startSession(&issued)
 }
 
-// startSession starts a session and redirects the user to the URL in next, by way of the login page. If the browser has
-// stored the cookie, the login page redirects again at once. Otherwise, it shows a message about the cookie.
-func (c *call) startSession(t *tokens, next string) error {
+// startSession starts a session and redirects the user to the form's "next" page, by way of the login page. If the
+// browser has stored the cookie, the login page redirects again at once. Otherwise, it shows a message about the
+// cookie.
+func (c *call) startSession(t *tokens) error {
 	c.session = nil
-	if err := c.setTokens(t); err != nil {
+	err := c.setTokens(t)
+	if errors.Is(err, errSessionEnded) { // The form was repeated after a logout.
+		return c.restartLogin("ended")
+	}
+	if err != nil {
 		return err
 	}
 
-	return c.redirect(Root + "/login?" + url.Values{"next": {safeRedirectTarget(next)}, "why": {"cookie"}}.Encode())
+	return c.continueAtLogin("cookie")
 }
 
-// renderFormError shows a form again, with the problem in err. If the user cannot correct the problem, it returns err
-// instead.
-func (c *call) renderFormError(view, title string, d loginData, err error) error {
-	if !errors.As(err, &d.Problem) || d.Problem.Status >= http.StatusInternalServerError {
-		return err
-	}
+// continueAtLogin redirects to the login page, and keeps the form's "next" page. reason is a key of loginMessages.
+func (c *call) continueAtLogin(reason string) error {
+	query := url.Values{"next": {safeRedirectTarget(c.r.FormValue("next"))}, "why": {reason}}
+	return c.redirect(Root + "/login?" + query.Encode())
+}
 
-	return c.render(view, page{Title: title, Status: d.Problem.Status, Data: d})
+// restartLogin is like continueAtLogin, but deletes the session first.
+func (c *call) restartLogin(reason string) error {
+	c.session, c.sessionChanged = nil, true
+	return c.continueAtLogin(reason)
 }
 
 // codePage shows the form for the code of the second factor.
 func (c *call) codePage() error {
 	if c.session == nil || c.session.Challenge == "" {
-		return c.toLogin("cookie")
+		return c.continueAtLogin("cookie")
 	}
 
-	return c.render("code", page{Title: "Second factor", Data: loginData{Next: c.r.URL.Query().Get("next")}})
+	data := loginData{Next: c.r.FormValue("next")}
+	return c.render("code", page{Title: "Second factor", IsPublic: true, Data: data})
 }
 
 // submitCode completes a login with the code of the second factor.
 func (c *call) submitCode() error {
-	if c.session == nil || c.session.Challenge == "" {
-		return c.toLogin("")
+	if c.session == nil || c.session.Challenge == "" { // If this login is already complete, the login page continues.
+		return c.continueAtLogin("late")
 	}
 
-	data := loginData{Next: c.r.PostFormValue("next")}
 	var issued tokens
 	_, err := c.request(http.MethodPost, "/v1/auth/mfa", map[string]string{
 		"challenge": c.session.Challenge,
 		"code":      c.r.PostFormValue("code"),
-	}, &issued)
-	if errors.As(err, &data.Problem) && data.Problem.Code == "challenge_invalid" {
-		c.session, c.sessionChanged = nil, true
-		return c.toLogin("ended")
+	}, &issued, c.once()...)
+	if p, ok := errors.AsType[*problem](err); ok && p.Code == "challenge_invalid" {
+		return c.restartLogin("late")
 	}
-
 	if err != nil {
-		return c.renderFormError("code", "Second factor", data, err)
+		return err
 	}
 
-	return c.startSession(&issued, data.Next)
+	return c.startSession(&issued)
 }
 
-// logout ends the session at the API or at its provider, and always deletes the cookie.
+// logout ends the session at the API or at its provider, and always deletes the cookie. A form with a "next" page logs
+// out only to log in again, so its draft is kept.
 func (c *call) logout() error {
+	isTemporary := c.r.PostFormValue("next") != ""
+	if !isTemporary {
+		draftCookie.delete(c)
+	}
+
+	secretsCookie.delete(c)
 	reason := "out"
 	if c.session != nil && c.session.Provider != "" {
 		from := c.session.Provider
@@ -138,11 +154,15 @@ func (c *call) logout() error {
 		return c.redirect(Root + "/login?" + url.Values{"why": {reason}, "from": {from}}.Encode())
 	}
 
-	if c.session != nil && c.session.Access != "" {
+	if c.isLoggedIn() {
 		_, err := c.requestAsUser(http.MethodPost, "/v1/auth/logout", nil, nil)
 		if err != nil && !errors.Is(err, errSessionEnded) {
 			reason = "lost"
 		}
+	}
+
+	if isTemporary {
+		return c.restartLogin("again")
 	}
 
 	c.session, c.sessionChanged = nil, true
@@ -153,8 +173,11 @@ func (c *call) logout() error {
 // prevents redirects to other sites. Backslashes are rejected because browsers treat them as slashes.
 func safeRedirectTarget(next string) string {
 	u, err := url.Parse(next)
-	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(path.Clean(u.Path), Root+"/") ||
-		strings.Contains(next, `\`) {
+	if err != nil || u.IsAbs() || u.Host != "" || strings.Contains(next, `\`) {
+		return Root + "/"
+	}
+
+	if page := path.Clean(u.Path); !strings.HasPrefix(page, Root+"/") && page != Links+"/email" {
 		return Root + "/"
 	}
 

@@ -136,7 +136,6 @@ func (c *call) finishProviderLogin(ctx context.Context, provider *token.Provider
 		}
 	}
 
-	const deleteCookie = -1 // as a MaxAge
 	c.setLoginCookie("", deleteCookie)
 	if pending.State == "" || pending.State != query.Get("state") || pending.Provider != provider.Name {
 		return c.toLogin("late")
@@ -172,15 +171,9 @@ func (c *Console) providerContext(ctx context.Context) (context.Context, context
 }
 
 func (c *call) setLoginCookie(value string, maxAgeSeconds int) {
-	http.SetCookie(c.w, &http.Cookie{
-		Name:     loginCookie,
-		Value:    value,
-		Path:     "/",
-		MaxAge:   maxAgeSeconds,
-		Secure:   true,
-		HttpOnly: true,
-		SameSite: http.SameSiteLaxMode,
-	})
+	cookie := newCookie(loginCookie, value, maxAgeSeconds)
+	cookie.SameSite = http.SameSiteLaxMode
+	http.SetCookie(c.w, cookie)
 }
 
 // failLogin logs why a login with a provider has failed, and redirects to the login page. That page shows the reason

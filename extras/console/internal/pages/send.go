@@ -1,17 +1,33 @@
 package pages
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
-	"github.com/google/uuid"
-
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
+
+// sendPath is the path of the page that sends commands.
+const sendPath = Root + "/send"
+
+// sendInputs are the names that the form of a command uses for itself.
+var sendInputs = []string{"aggregate", "command", "id", "key", "back", "expected", "retry", "more", "less"}
+
+// sendParams returns the values that select a form of a command, and belong into its address.
+func sendParams(values url.Values) url.Values {
+	params := url.Values{}
+	for _, name := range []string{"aggregate", "command", "id", "expected", "key", "back"} {
+		if value := values.Get(name); value != "" {
+			params.Set(name, value)
+		}
+	}
+
+	return params
+}
 
 // sendData is the data of the page that sends commands.
 type sendData struct {
@@ -24,7 +40,6 @@ type sendData struct {
 	Fields    []field
 	Problem   *problem
 	Outcome   *outcome
-	Path      string // the API path that the command is sent to
 	// Back is true if the user returns to the stream's page after an accepted command.
 	Back bool
 	// IsRetry is true if the form has been sent with the same key before, and the outcome has remained unknown.
@@ -34,15 +49,22 @@ type sendData struct {
 // sendPage shows the form of a command. Even a command without fields needs the form, because following a link must not
 // send a command.
 func (c *call) sendPage() error {
-	data, err := c.sendData(c.r.URL.Query())
+	params := c.r.URL.Query()
+	data, err := c.sendData(params)
 	if err != nil {
 		return err
 	}
 
-	var example map[string]any
-	_ = json.Unmarshal(data.Command.Example, &example) // without an example, the form is empty
-	if _, ok := example["customer"]; ok && c.session.Has("customer") {
-		example["customer"] = c.session.User // customers may place only their own orders
+	// The key is in the address, so that the form has the same key after Back.
+	if params.Get("key") == "" {
+		params.Set("key", data.Key)
+		return c.redirect(sendPath + "?" + params.Encode())
+	}
+
+	if c.isRestored {
+		data.IsRetry = c.typed.Has("retry")
+		data.Fields = data.Catalog.fields(data.Command, data.Catalog.readForm(data.Command.Schema, c.typed, ""))
+		return c.renderSend(data)
 	}
 
 	// Suggest an unused ID for a new stream, unless only the user knows with which partition key it must begin.
@@ -51,8 +73,13 @@ func (c *call) sendPage() error {
 		data.ID = data.Aggregate.Name[:1] + "-" + data.Key[max(0, len(data.Key)-randomDigits):]
 	}
 
-	data.Fields = data.Catalog.fields(data.Command.Schema, example)
-	return c.renderSend(data, http.StatusOK)
+	known := map[string]any{}
+	if c.session.Has("customer") {
+		known["customer"] = userInput(c.session.User) // customers may place only their own orders
+	}
+
+	data.Fields = data.Catalog.fields(data.Command, known)
+	return c.renderSend(data)
 }
 
 // sendData builds the page's data from URL or form parameters. It fails if there is no such command.
@@ -82,12 +109,10 @@ func (c *call) sendData(params url.Values) (*sendData, error) {
 		return nil, notFound("This command does not exist.")
 	}
 
-	data.Path = "/v1/" + data.Aggregate.Plural + "/" + url.PathEscape(data.ID) + "/" + data.Command.Name
-
 	return data, nil
 }
 
-// send sends the command, and shows the outcome above the form.
+// send sends the command. It shows the outcome if the command was accepted, and otherwise the form again.
 func (c *call) send() error {
 	form := c.r.PostForm
 	data, err := c.sendData(form)
@@ -96,72 +121,84 @@ func (c *call) send() error {
 	}
 
 	filled := data.Catalog.readForm(data.Command.Schema, form, "")
-	data.Fields = data.Catalog.fields(data.Command.Schema, filled)
-	body, problems := data.Catalog.toJSON(data.Command.Schema, filled, "")
-	if body == nil {
-		body = map[string]any{}
+	if form.Has("more") || form.Has("less") { // the user has only changed the number of items in a list
+		data.Fields = data.Catalog.fields(data.Command, filled)
+		return c.renderSend(data)
 	}
 
-	switch {
-	case form.Get("more") != "": // the user wants one more item in a list
-		return c.renderSend(data, http.StatusOK)
-	case data.ID == "":
-		problems = append(problems, fieldError{"ID", "is missing"})
+	filled = withoutEmptyItems(filled)
+	data.Fields = data.Catalog.fields(data.Command, filled)
+	body, invalid := data.Catalog.toJSON(data.Command.Schema, filled, "", c.zone)
+	if invalid = append(invalid, data.checkStream()...); len(invalid) > 0 {
+		data.Problem = invalidFields(http.StatusUnprocessableEntity, invalid)
+		return c.renderSend(data)
 	}
 
-	if len(problems) > 0 {
-		data.Problem = &problem{
-			Status: http.StatusUnprocessableEntity,
-			Title:  "Not sent",
-			Detail: "Some fields are invalid.",
-			Errors: problems,
-		}
-		return c.renderSend(data, data.Problem.Status)
+	result, err := c.deliver(data, body)
+	if failure, ok := errors.AsType[*problem](err); ok {
+		data.setProblem(failure)
+		return c.renderSend(data)
 	}
-
-	if err := c.deliver(data, body); err != nil {
+	if err != nil {
 		return err
 	}
 
-	if data.Outcome != nil {
-		data.Outcome.State = data.Aggregate.stateWithZeros(data.Outcome.State)
-	} else {
-		data.Problem.State = data.Aggregate.stateWithZeros(data.Problem.State)
+	// The stream's page shows the result best, unless its read models do not have it yet.
+	if data.Back && !result.Uncompared && len(result.Behind) == 0 {
+		return c.redirect(resultAddress(data.Aggregate, data.ID, result))
 	}
 
-	status := http.StatusOK
-	switch result := data.Outcome; {
-	case result == nil:
-		status = min(data.Problem.Status, http.StatusInternalServerError)
-		if !data.IsRetry { // The API cannot know that the console has generated the key.
-			data.Problem.Detail = strings.TrimSuffix(data.Problem.Detail, httpserver.EarlierAttemptsWarning)
-		}
+	result.State = data.Aggregate.stateWithZeros(result.State)
+	data.Outcome = result
+	return c.renderSend(data)
+}
 
-		data.IsRetry = data.IsRetry || data.Problem.Status == http.StatusGatewayTimeout
-	case data.Back && !result.Uncompared: // the form came from the stream's page, which shows the result best
-		done := "sent"
-		if len(result.Events) == 0 {
-			done = "nothing"
-		}
-
-		return c.redirect(fmt.Sprintf("%s/streams/%s/%s?version=%d&done=%s", Root, data.Aggregate.Name,
-			url.PathEscape(data.ID), result.Version, done))
-	default:
-		data.Key = newKey() // submitting the form again sends a new command
-		data.IsRetry = false
+// checkStream returns the errors of the inputs that select the stream.
+func (d *sendData) checkStream() (invalid []fieldError) {
+	if event.CheckStreamID(d.ID) != nil {
+		invalid = append(invalid, fieldError{Field: "id", Message: "must have 1 to 128 of the characters A-Z a-z 0-9 . _ : -"})
 	}
 
-	return c.renderSend(data, status)
+	if _, err := strconv.ParseUint(d.Expected, 10, 63); d.Expected != "" && err != nil {
+		invalid = append(invalid, fieldError{Field: "expected", Message: "must be a whole number from 0"})
+	}
+
+	return invalid
 }
 
-func (c *call) renderSend(data *sendData, status int) error {
-	title := data.Command.Summary
-	return c.render("send", page{Title: title, Active: data.Aggregate.Plural, Status: status, Data: data})
+// setProblem prepares the form for another attempt after a command has failed.
+func (d *sendData) setProblem(failure *problem) {
+	d.Problem = failure
+	failure.State = d.Aggregate.stateWithZeros(failure.State)
+	placeErrors(failure, d.Fields)
+	switch {
+	case failure.Code == wire.CodeCommandIDReused:
+		d.Key, d.IsRetry = newKey(), false
+		d.Problem = &problem{
+			Status: failure.Status,
+			Title:  "Not sent",
+			Detail: "This form has already been accepted with other values. Press Send again to send these values " +
+				"as another command.",
+		}
+	case failure.Status == http.StatusGatewayTimeout, failure.Status == http.StatusBadGateway:
+		d.IsRetry = true
+	}
 }
 
-// deliver sends the command, and sets data.Outcome or data.Problem. A problem that the page can show next to the form
-// is not returned as an error.
-func (c *call) deliver(data *sendData, body any) error {
+// ResultAddress returns the address of the stream's page after an accepted command.
+func (d *sendData) ResultAddress() string { return resultAddress(d.Aggregate, d.ID, d.Outcome) }
+
+func (c *call) renderSend(data *sendData) error {
+	result := page{Title: data.Command.Summary, Active: data.Aggregate.Plural, Data: data}
+	if data.Problem != nil {
+		result.Status = data.Problem.pageStatus()
+	}
+
+	return c.render("send", result)
+}
+
+// deliver sends the command to the API.
+func (c *call) deliver(data *sendData, body any) (*outcome, error) {
 	header := []string{"Idempotency-Key", data.Key, "Cqrs-Wait-For", "sql, history"}
 	// The page lists a transaction's events, and the permission to see them can depend on the states of their streams.
 	header = append(header, "Prefer", "return=all-states")
@@ -172,19 +209,7 @@ func (c *call) deliver(data *sendData, body any) error {
 	}
 
 	var result outcome
-	_, err := c.requestAsUser(http.MethodPost, data.Path, body, &result, header...)
-	if errors.As(err, &data.Problem) &&
-		(data.Problem.CommandID != "" || data.Problem.Status < http.StatusInternalServerError) {
-		return nil
-	}
-
-	if err != nil {
-		return err
-	}
-
-	data.Outcome = &result
-	return nil
+	path := "/v1/" + data.Aggregate.Plural + "/" + url.PathEscape(data.ID) + "/" + data.Command.Name
+	_, err := c.requestAsUser(http.MethodPost, path, body, &result, header...)
+	return &result, err
 }
-
-// newKey returns a new command ID.
-func newKey() string { return uuid.Must(uuid.NewV7()).String() }

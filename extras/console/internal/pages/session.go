@@ -140,13 +140,7 @@ func (c *call) writeCookies() {
 	}
 
 	for i := 0; ; i++ {
-		cookie := &http.Cookie{
-			Name:     sessionPart(i),
-			Path:     "/",
-			Secure:   true,
-			HttpOnly: true,
-			SameSite: http.SameSiteStrictMode,
-		}
+		cookie := newCookie(sessionPart(i), "", 0)
 		switch {
 		case len(value) > maxCookie:
 			cookie.Value = value[:maxCookie] + moreParts
@@ -158,7 +152,7 @@ func (c *call) writeCookies() {
 				return
 			}
 
-			cookie.MaxAge = -1 // delete a part that is left over from the previous session
+			cookie.MaxAge = deleteCookie // delete a part that is left over from the previous session
 		}
 
 		http.SetCookie(c.w, cookie)

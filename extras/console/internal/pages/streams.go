@@ -11,8 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
@@ -210,6 +211,9 @@ func (c *call) stream() error {
 		return c.renderCurrentState(agg, id, path)
 	}
 
+	if c.confirmation().isUnread(rejection) {
+		return c.renderUnread(agg, id)
+	}
 	if isProblem && rejection.Status == http.StatusNotFound {
 		return c.missingStream(agg, id, err)
 	}
@@ -284,6 +288,7 @@ func (c *call) stream() error {
 
 	data.setLines(known, before, chosen, c.r.URL.Query().Has("all"))
 	result := page{Title: agg.Name + "/" + id, Active: agg.Plural, Data: data}
+	result.Done = c.confirmation().above(data.Version)
 	if !c.r.URL.Query().Has("refused") { // pages of earlier rejections do not change
 		c.w.Header().Set("ETag", streamETag(data.Latest, rejections.Items, data.Work))
 		result.Live = liveInterval
@@ -450,6 +455,9 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 		return err
 	}
 	err := c.concurrently(loadState, loadPreviews)
+	if failure, _ := errors.AsType[*problem](err); c.confirmation().isUnread(failure) {
+		return c.renderUnread(agg, id)
+	}
 	if err != nil {
 		return err
 	}
@@ -457,7 +465,13 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 	data.State = plainLines(parseTree(agg.stateWithZeros(state)))
 	data.Now.Status = agg.statusOf(state)
 	const refreshSeconds = 5
-	return c.render("stream", page{Title: agg.Name + "/" + id, Active: agg.Plural, Live: refreshSeconds, Data: data})
+	return c.render("stream", page{
+		Title:  agg.Name + "/" + id,
+		Active: agg.Plural,
+		Live:   refreshSeconds,
+		Done:   c.confirmation().above(gjson.GetBytes(state, "version").Int()),
+		Data:   data,
+	})
 }
 
 // selectedState returns the state that the URL parameters select. If they are missing or invalid, it returns the latest
@@ -509,6 +523,10 @@ func (c *call) selectedState(data *streamData, path string, latest stateAt) (sta
 		data.Note = fmt.Sprintf("There is no version “%s”. The versions are 1 to %d.", text, latest.Version)
 		return 0
 	}
+	if sent := c.confirmation(); sent != nil && sent.version > latest.Version { // the page says that it is behind
+		return latest, nil
+	}
+
 	data.With = versionParam("with")
 	number := versionParam("version")
 	if number == 0 || number == latest.Version {
@@ -518,35 +536,4 @@ func (c *call) selectedState(data *streamData, path string, latest stateAt) (sta
 	var state stateAt
 	err := c.get(fmt.Sprintf("%s/state?version=%d", path, number), &state)
 	return state, err
-}
-
-// concurrently runs several requests at the same time, after it has refreshed expiring tokens. If the API still rejects
-// a token, that request refreshes its own copy of the session. The last changed copy is kept.
-func (c *call) concurrently(requests ...func(*call) error) error {
-	if err := c.refreshIfExpiring(); err != nil {
-		return err
-	}
-
-	errs := make([]error, len(requests))
-	calls := make([]call, len(requests))
-	var wg sync.WaitGroup
-	for i, request := range requests {
-		calls[i] = *c
-		wg.Go(func() { errs[i] = request(&calls[i]) })
-	}
-
-	wg.Wait()
-	for i := range calls {
-		if calls[i].sessionChanged {
-			c.session = calls[i].session
-			c.sessionChanged = true
-			c.refreshed = true
-		}
-
-		if calls[i].device != nil {
-			c.device = calls[i].device
-		}
-	}
-
-	return errors.Join(errs...)
 }

@@ -187,12 +187,12 @@ func TestAFormIsItsBody(t *testing.T) {
 		for _, f := range fields {
 			fill(f.Fields)
 			if f.Fields == nil {
-				form.Set(f.Path, f.Value)
+				form.Set(f.Name, f.Value)
 			}
 		}
 	}
-	fill(c.fields(s, value))
-	got, wrong := c.toJSON(s, c.readForm(s, form, ""), "")
+	fill(c.fields(&command{Schema: s}, value))
+	got, wrong := c.toJSON(s, withoutEmptyItems(c.readForm(s, form, "")), "", utc)
 	if b, err := json.Marshal(got); string(b) != body || err != nil || wrong != nil {
 		t.Errorf("%s, %v, %v", b, err, wrong)
 	}

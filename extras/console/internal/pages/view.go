@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"crypto/rand"
 	"embed"
 	"errors"
 	"fmt"
@@ -34,9 +35,15 @@ type page struct {
 	Live int
 	// Done is a message that confirms the user's last action.
 	Done string
-	Data any
+	// IsPublic is true for a page that works without a login. Such a page shows Failure itself.
+	IsPublic bool
+	Data     any
 
 	Session *session
+	// Failure, AfterLogin and IsRestored are as in call.
+	Failure    *problem
+	AfterLogin string
+	IsRestored bool
 	// Providers are the names of the login providers. The booleans are true if those features are enabled.
 	Providers             []string
 	Accounts, Experiments bool
@@ -76,6 +83,7 @@ func parseViews() (views, error) {
 		"device": deviceName,
 		"brief":  briefReason,
 		"dict":   dict,
+		"random": rand.Text,
 		// The command line and the API's document have the same text.
 		"finishedCaveat": func() string { return jobs.FinishedCaveat },
 	}
@@ -195,7 +203,14 @@ func (c *call) render(view string, data page) error {
 	data.Experiments = !c.cfg.WithoutExperiments
 	data.Session = c.session
 	data.Product = c.cfg.Product
-	if c.session != nil && c.session.Access != "" {
+	data.Failure = c.failure
+	data.AfterLogin = c.afterLogin
+	data.IsRestored = c.isRestored
+	if c.failure != nil {
+		data.Status = c.failure.pageStatus()
+	}
+
+	if c.isLoggedIn() {
 		if c.r.Method == http.MethodGet {
 			data.ReloadUnlessZone = zoneOf(c.r).String()
 		}
@@ -247,8 +262,6 @@ var doneMessages = map[string]string{
 	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
 	"pause":   "The pause has begun. The state is “pausing” until all running calls have finished.",
 	"resume":  "The pause has ended.",
-	"sent":    "The command was accepted. This is the result.",
-	"nothing": "The command was accepted, but there was nothing to do.",
 
 	"forget-consumer": "The state of the removed consumer has been deleted.",
 }
@@ -266,13 +279,13 @@ func (c *call) fail(err error) {
 		}
 	}
 
-	status := shown.Status
-	if status >= http.StatusInternalServerError {
-		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console is unavailable
-	}
-
+	status := shown.pageStatus()
 	if err := c.render("problem", page{Title: shown.Title, Status: status, Data: shown}); err != nil {
 		c.cfg.Logger.Error("page failed", "error", err)
 		http.Error(c.w, shown.Title, status)
 	}
 }
+
+// pageStatus returns the status of a page that shows the problem. To a proxy, 502 to 504 would mean that the console is
+// unavailable.
+func (p *problem) pageStatus() int { return min(p.Status, http.StatusInternalServerError) }
