@@ -18,18 +18,22 @@ type listedExperiment struct {
 	StartedAt  *time.Time
 }
 
+// experimentsData is the data of the list of experiments.
+type experimentsData struct {
+	Items  []listedExperiment
+	Cursor string
+	Pager  pager
+}
+
 // experiments shows the list of experiments.
 func (c *call) experiments() error {
-	items, next, err := getPage[listedExperiment](c, "/experiments", c.pageQuery())
-	if err != nil {
+	data := &experimentsData{}
+	if err := c.get("/v1/experiments?"+c.pageQuery(nil).Encode(), data); err != nil {
 		return err
 	}
 
-	return c.render("experiments", page{
-		Title:  "Experiments",
-		Active: "experiments",
-		Data:   map[string]any{"Items": items, "Next": next},
-	})
+	data.Pager = c.pagerOf("/experiments", nil, data.Cursor)
+	return c.render("experiments", page{Title: "Experiments", Active: "experiments", Data: data})
 }
 
 // results are an experiment's results, as the API returns them.

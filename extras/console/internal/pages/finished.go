@@ -12,6 +12,7 @@ type finishedData struct {
 	jobs.FinishedPage
 	// Filter contains the page's filters that are not empty.
 	Filter  url.Values
+	Pager   pager
 	Problem *problem
 }
 
@@ -26,7 +27,7 @@ func (c *call) finishedPage() error {
 	result := page{Title: "Finished jobs", Active: "jobs", Data: data}
 
 	var err error
-	data.FinishedPage, err = c.listFinished(data.Filter, jobs.DefaultLimit, c.r.URL.Query().Get("cursor"))
+	data.FinishedPage, err = c.listFinished(data.Filter, jobs.DefaultLimit, c.cursor())
 	if ignoreRejection(err) != nil {
 		return err
 	}
@@ -34,6 +35,7 @@ func (c *call) finishedPage() error {
 		result.Status = data.Problem.Status
 	}
 
+	data.Pager = c.pagerOf("/jobs/finished", data.Filter, data.Cursor)
 	return c.render("finished", result)
 }
 

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
@@ -19,6 +18,7 @@ type jobsData struct {
 	jobs.Page
 	// Filter contains the page's filters that are not empty.
 	Filter  url.Values
+	Pager   pager
 	Problem *problem
 }
 
@@ -36,7 +36,7 @@ func (c *call) jobsPage() error {
 	result := page{Title: "Jobs", Active: "jobs", Data: data}
 
 	var err error
-	data.Page, err = c.listJobs(data.Filter, jobs.DefaultLimit, c.r.URL.Query().Get("cursor"))
+	data.Page, err = c.listJobs(data.Filter, jobs.DefaultLimit, c.cursor())
 	if ignoreRejection(err) != nil {
 		return err
 	}
@@ -44,6 +44,7 @@ func (c *call) jobsPage() error {
 		result.Status = data.Problem.Status
 	}
 
+	data.Pager = c.pagerOf("/jobs", data.Filter, data.Cursor)
 	return c.render("jobs", result)
 }
 
@@ -54,19 +55,6 @@ func (c *call) jobFilter() url.Values {
 	// The error of a group must match exactly, also in its spaces.
 	if text := c.r.URL.Query().Get("error"); text != "" {
 		filter.Set("error", text)
-	}
-
-	return filter
-}
-
-// filterOf returns those of some parameters in the request's address that are not empty.
-func (c *call) filterOf(names ...string) url.Values {
-	filter := url.Values{}
-	query := c.r.URL.Query()
-	for _, name := range names {
-		if value := strings.TrimSpace(strings.Join(query[name], ",")); value != "" {
-			filter.Set(name, value)
-		}
 	}
 
 	return filter

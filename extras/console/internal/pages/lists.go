@@ -20,7 +20,7 @@ type listData struct {
 	Problem   *problem // set if the value of a filter is invalid
 	table
 	Values url.Values // the values of the filters
-	Next   string     // the URL of the next page, or empty
+	Pager  pager
 	listResponse
 }
 
@@ -67,9 +67,6 @@ type cell struct {
 	Status bool
 }
 
-// maxColumns is how many fields of a state fit side by side.
-const maxColumns = 6
-
 // With returns the address of the list with another value for one of its filters. An empty value removes the filter.
 func (d *listData) With(name, value string) string {
 	q := maps.Clone(d.Values)
@@ -78,8 +75,10 @@ func (d *listData) With(name, value string) string {
 		q.Del(name)
 	}
 
-	return strings.TrimSuffix(Root+"/lists/"+url.PathEscape(d.Aggregate.Name)+"?"+q.Encode(), "?")
+	return pageAddress(d.path(), q)
 }
+
+func (d *listData) path() string { return "/lists/" + url.PathEscape(d.Aggregate.Name) }
 
 // Controls returns the value of each control of a filter. If the filter accepts several values, the last control is
 // empty so that the user can add a value.
@@ -116,7 +115,7 @@ func (d *listData) buildRows() {
 		_ = json.Unmarshal(d.Aggregate.stateWithZeros(item), &items[i]) // an item is always an object
 	}
 
-	d.chooseColumns(items)
+	d.Columns = d.Aggregate.columns(items)
 	for _, item := range items {
 		row := tableRow{ID: cellOf("id", item["id"]).Text}
 		for _, name := range d.Columns {
@@ -149,11 +148,8 @@ func (c *call) list() error {
 		}
 	}
 
-	query := maps.Clone(data.Values)
-	query.Set("limit", "50")
-	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
-		query.Set("cursor", cursor)
-	} else if len(agg.Facets) > 0 {
+	query := c.pageQuery(data.Values)
+	if c.cursor() == "" && len(agg.Facets) > 0 {
 		query.Set("facets", strings.Join(agg.Facets, ","))
 	}
 
@@ -167,46 +163,8 @@ func (c *call) list() error {
 	}
 
 	data.buildRows()
-	if data.Cursor != "" {
-		data.Next = data.With("cursor", data.Cursor)
-	}
-
+	data.Pager = c.pagerOf(data.path(), data.Values, data.Cursor)
 	return c.render("list", result)
-}
-
-// chooseColumns selects the fields to show: filterable fields first, then other scalar fields, then updatedAt.
-func (d *listData) chooseColumns(items []map[string]json.RawMessage) {
-	scalar := map[string]bool{}
-	for _, item := range items {
-		for name, value := range item {
-			_, isMoney := amountOf(value)
-			isPrimitive := len(value) > 0 && value[0] != '{' && value[0] != '['
-			scalar[name] = isMoney || isPrimitive
-		}
-	}
-
-	for _, name := range []string{"id", "version", "createdAt", "updatedAt"} {
-		delete(scalar, name)
-	}
-
-	add := func(name string) {
-		if scalar[name] {
-			d.Columns = append(d.Columns, name)
-			delete(scalar, name)
-		}
-	}
-	for _, f := range d.Aggregate.Filters {
-		add(f.Name)
-		if stem, ok := strings.CutSuffix(f.Name, "From"); ok { // placedFrom filters by placedAt
-			add(stem + "At")
-		}
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(scalar)) {
-		add(name)
-	}
-
-	d.Columns = append(d.Columns[:min(len(d.Columns), maxColumns)], "updatedAt")
 }
 
 // amountOf returns a value as money, if it is an amount with a currency.

@@ -354,7 +354,7 @@ func TestWhatBelongsTogether(t *testing.T) {
 	if got := outline.String(); got != "[OrderPlacedOrderPaid[PurchaseRecorded]]" {
 		t.Errorf("the tree is %s in\n%s", got, p.body)
 	}
-	if !strings.Contains(p.body, "/console/related?id=a%26b&amp;cursor=more") {
+	if !strings.Contains(p.body, "/console/related?cursor=more&amp;id=a%26b") {
 		t.Errorf("there is no link to the next page:\n%s", p.body)
 	}
 }

@@ -1,10 +1,7 @@
 package pages
 
 import (
-	"maps"
 	"net/url"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
@@ -15,6 +12,7 @@ type refusalsData struct {
 	api.RefusalList
 	// Filter contains the page's parameters that are not empty.
 	Filter url.Values
+	Pager  pager
 	// IsMissing is true if the page is shown instead of a stream that does not exist.
 	IsMissing bool
 }
@@ -22,26 +20,9 @@ type refusalsData struct {
 // Link returns the address of the page with further parameters, which are given as pairs of names and values.
 func (d *refusalsData) Link(pairs ...string) string { return linkWith("/refusals", d.Filter, pairs) }
 
-// linkWith returns the address of a page with a filter, but without its cursor, and with further parameters.
-func linkWith(path string, filter url.Values, pairs []string) string {
-	params := maps.Clone(filter)
-	params.Del("cursor")
-	for pair := range slices.Chunk(pairs, 2) {
-		params.Set(pair[0], pair[1])
-	}
-
-	return Root + path + "?" + params.Encode()
-}
-
 // refusals shows the commands that were refused.
 func (c *call) refusals() error {
-	data := &refusalsData{Filter: url.Values{}}
-	for _, name := range []string{"sender", "code", "aggregate", "stream", "from", "to", "cursor"} {
-		if value := strings.TrimSpace(c.r.URL.Query().Get(name)); value != "" {
-			data.Filter.Set(name, value)
-		}
-	}
-
+	data := &refusalsData{Filter: c.filterOf("sender", "code", "aggregate", "stream", "from", "to")}
 	if err := c.loadRefusals(data); err != nil {
 		return err
 	}
@@ -51,14 +32,16 @@ func (c *call) refusals() error {
 
 func (c *call) loadRefusals(data *refusalsData) error {
 	const layoutOfInput = "2006-01-02T15:04"
-	params := maps.Clone(data.Filter)
+	params := c.pageQuery(data.Filter)
 	for _, name := range []string{"from", "to"} {
 		if limit, err := time.Parse(layoutOfInput, params.Get(name)); err == nil {
 			params.Set(name, limit.Format(time.RFC3339))
 		}
 	}
 
-	return c.get("/v1/refusals?"+params.Encode(), &data.RefusalList)
+	err := c.get("/v1/refusals?"+params.Encode(), &data.RefusalList)
+	data.Pager = c.pagerOf("/refusals", data.Filter, data.Cursor)
+	return err
 }
 
 // missingStream shows the refused commands of a stream that does not exist. It returns notFoundErr if there are none

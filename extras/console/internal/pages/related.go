@@ -33,20 +33,15 @@ type relatedData struct {
 	ID       string
 	Causes   []*cause
 	Rejected []api.RelatedCommand
-	Count    int    // the number of events and rejected commands on this page
-	Next     string // the cursor of the next page
-	Continue bool   // this is not the first page
+	Count    int // the number of events and rejected commands on this page
+	Pager    pager
 }
 
 // related shows everything with one correlation ID, in all streams: commands, their events, and the commands that
 // reactors sent because of these events.
 func (c *call) related() error {
-	q := c.r.URL.Query()
-	data := &relatedData{ID: q.Get("id"), Continue: q.Get("cursor") != ""}
-	query := url.Values{"correlation": {data.ID}, "limit": {"200"}}
-	if data.Continue {
-		query.Set("cursor", q.Get("cursor"))
-	}
+	data := &relatedData{ID: c.r.URL.Query().Get("id")}
+	query := c.pageQuery(url.Values{"correlation": {data.ID}, "limit": {"200"}})
 
 	var found struct {
 		Items    []*relatedEvent
@@ -60,7 +55,7 @@ func (c *call) related() error {
 	data.Causes = buildCausalTree(found.Items)
 	data.Rejected = found.Rejected
 	data.Count = len(found.Items) + len(found.Rejected)
-	data.Next = found.Cursor
+	data.Pager = c.pagerOf("/related", url.Values{"id": {data.ID}}, found.Cursor)
 	return c.render("related", page{Title: "Related events", Active: "streams", Data: data})
 }
 

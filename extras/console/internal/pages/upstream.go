@@ -80,31 +80,6 @@ func (c *call) getOptional(path string, out any) error {
 	return c.get(path, out)
 }
 
-// pageQuery returns the parameters that request the page of a list that the browser has selected.
-func (c *call) pageQuery() url.Values {
-	query := url.Values{"limit": {"50"}}
-	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
-		query.Set("cursor", cursor)
-	}
-
-	return query
-}
-
-// getPage requests a page of a list that has the same path in the API and in the console, such as /users. next is the
-// console's URL of the next page, or empty.
-func getPage[T any](c *call, path string, query url.Values) (items []T, next string, err error) {
-	var list struct {
-		Items  []T
-		Cursor string
-	}
-	err = c.get("/v1"+path+"?"+query.Encode(), &list)
-	if list.Cursor != "" {
-		next = Root + path + "?" + url.Values{"cursor": {list.Cursor}}.Encode()
-	}
-
-	return list.Items, next, err
-}
-
 // requestAsUser sends a request as the logged-in user. It refreshes the tokens if they have expired or are rejected.
 // header contains pairs of a name and a value.
 func (c *call) requestAsUser(method, path string, in, out any, header ...string) (http.Header, error) {

@@ -22,25 +22,29 @@ type user struct {
 // Has reports whether the user has a role.
 func (u *user) Has(role string) bool { return slices.Contains(u.Roles, role) }
 
+// usersData is the data of the list of users.
+type usersData struct {
+	Items  []user
+	Cursor string
+	Email  string
+	Pager  pager
+}
+
 // users shows a page of users, or the user with a given email address.
 func (c *call) users() error {
-	query := c.pageQuery()
-
-	email := strings.TrimSpace(c.r.URL.Query().Get("email"))
-	if email != "" {
-		query = url.Values{"email": {email}}
+	filter := c.filterOf("email")
+	data := &usersData{Email: filter.Get("email")}
+	query := filter
+	if data.Email == "" {
+		query = c.pageQuery(nil)
 	}
 
-	items, next, err := getPage[user](c, "/users", query)
-	if err != nil {
+	if err := c.get("/v1/users?"+query.Encode(), data); err != nil {
 		return err
 	}
 
-	return c.render("users", page{
-		Title:  "Users",
-		Active: "users",
-		Data:   map[string]any{"Items": items, "Next": next, "Email": email},
-	})
+	data.Pager = c.pagerOf("/users", filter, data.Cursor)
+	return c.render("users", page{Title: "Users", Active: "users", Data: data})
 }
 
 // userData is the data of a user's page.

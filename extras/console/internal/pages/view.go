@@ -89,7 +89,10 @@ func parseViews() (views, error) {
 		// The command line and the API's document have the same text.
 		"finishedCaveat": func() string { return jobs.FinishedCaveat },
 	}
-	shared := []string{"templates/layout.html", "templates/parts.html", "templates/jobparts.html"}
+	shared := []string{
+		"templates/layout.html", "templates/parts.html", "templates/jobparts.html",
+		"templates/listparts.html",
+	}
 	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, shared...)
 	if err != nil {
 		return nil, fmt.Errorf("console: %w", err)
