@@ -923,7 +923,7 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 
 	for _, f := range files {
 		if name := strings.TrimSuffix(f.Name(), ".html"); !strings.Contains(source.String(), `"`+name+`"`) &&
-			name != "parts" && name != "jobparts" {
+			!strings.HasSuffix(name, "parts") {
 			t.Errorf("no page uses %s", f.Name())
 		}
 	}

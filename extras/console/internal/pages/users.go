@@ -22,12 +22,17 @@ type user struct {
 // Has reports whether the user has a role.
 func (u *user) Has(role string) bool { return slices.Contains(u.Roles, role) }
 
-// usersData is the data of the list of users.
-type usersData struct {
+// userList is a page of users.
+type userList struct {
 	Items  []user
 	Cursor string
-	Email  string
-	Pager  pager
+}
+
+// usersData is the data of the list of users.
+type usersData struct {
+	userList
+	Email string
+	Pager pager
 }
 
 // users shows a page of users, or the user with a given email address.

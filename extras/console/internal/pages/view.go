@@ -66,16 +66,11 @@ func parseViews() (views, error) {
 		"rate":   formatRate,
 		"title":  capitalize,
 		// The alerts of the Helm chart link to the same pages.
-		"runbook": func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
-		"short":   func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
-		"user": func(principal string) string { // the user's ID; empty for other principals
-			id, ok := strings.CutPrefix(principal, "user:")
-			if !ok {
-				return ""
-			}
-
-			return id
-		},
+		"runbook":    func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
+		"short":      func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
+		"person":     personLink,
+		"personText": personText,
+		"nameRemark": nameRemark,
 		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
 		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
@@ -218,10 +213,11 @@ func (c *call) render(view string, data page) error {
 		return fmt.Errorf("page %s: %w", view, err)
 	}
 
+	body := c.namePeople(html.Bytes())
 	c.writeCookies()
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	c.w.WriteHeader(max(data.Status, http.StatusOK))
-	_, _ = c.w.Write(html.Bytes()) // fails only if the caller has gone
+	_, _ = c.w.Write(body) // fails only if the caller has gone
 	return nil
 }
 
