@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +30,7 @@ type RefusalFilter struct {
 	// Tenant selects among the streams of the other types, unless AllTenants is set.
 	Tenant     string
 	AllTenants bool
-	// Sender is a principal, "reactor:<name>" or "anonymous".
+	// Sender is a principal, "reactor:<name>" or "anonymous". An ID without its kind selects all kinds.
 	Sender, Code, Stream string
 	// From is inclusive, and To is exclusive.
 	From, To time.Time
@@ -69,6 +70,16 @@ type Refusals struct {
 	Groups []RefusalGroup
 }
 
+// senders returns the stored senders that the filter's Sender can stand for.
+func (f RefusalFilter) senders() []string {
+	kind, _, _ := strings.Cut(f.Sender, ":")
+	if slices.Contains([]string{"user", "service", "reactor", "anonymous"}, kind) {
+		return []string{f.Sender}
+	}
+
+	return []string{f.Sender, "user:" + f.Sender, "service:" + f.Sender, "reactor:" + f.Sender}
+}
+
 func (f RefusalFilter) conditions() *where {
 	clause := &where{}
 	clause.add("aggregate = ANY (?)", f.Aggregates)
@@ -78,7 +89,7 @@ func (f RefusalFilter) conditions() *where {
 		}
 	}
 	addIf(!f.AllTenants, "(tenant = ? OR aggregate = ANY (?))", f.Tenant, f.Shared)
-	addIf(f.Sender != "", "sender = ?", f.Sender)
+	addIf(f.Sender != "", "sender = ANY (?)", f.senders())
 	addIf(f.Code != "", "code = ?", f.Code)
 	addIf(f.Stream != "", "stream = ?", f.Stream)
 	addIf(!f.From.IsZero(), "recorded_time >= ?", f.From)

@@ -158,11 +158,17 @@ func (s summaryScope) totals(ctx context.Context, tx pgx.Tx) ([]Totals, error) {
 }
 
 // countEventless returns a tally for each aggregate type. It counts the types with few rows, and samples the others.
+// A type without tenants counts the rows of all tenants, as Refusals does, because a malformed key can name any tenant.
 func (s summaryScope) countEventless(ctx context.Context, tx pgx.Tx) (map[string]tally[operator.Count], error) {
-	// Only the index on the type and the tenant has this order. With another, the planner could read all rows.
+	// Only the index on the type and the tenant has these orders. With another, the planner could read all rows.
 	table := pgx.Identifier{s.schema, "eventless"}
-	limited := fmt.Sprintf(`%s, LATERAL (SELECT kind, replayed FROM %s
-		WHERE aggregate = scope.aggregate AND tenant = scope.tenant ORDER BY kind DESC LIMIT %d) AS r`,
+	limited := fmt.Sprintf(`%[1]s, LATERAL (
+		(SELECT kind, replayed FROM %[2]s WHERE aggregate = scope.aggregate AND tenant = scope.tenant
+			ORDER BY kind DESC LIMIT %[3]d)
+		UNION ALL
+		(SELECT kind, replayed FROM %[2]s WHERE scope.tenant = '' AND aggregate = scope.aggregate AND tenant > ''
+			ORDER BY tenant DESC, kind DESC LIMIT %[3]d)
+		LIMIT %[3]d) AS r`,
 		scopeSQL, table.Sanitize(), maxCountedExactly)
 	counted, err := tallyByAggregate(ctx, tx, limited, s.aggregates, s.tenants)
 	if err != nil {
@@ -178,7 +184,7 @@ func (s summaryScope) countEventless(ctx context.Context, tx pgx.Tx) (map[string
 		}
 
 		// A join with the scope could read the sample once for each type.
-		inScope := sample.SQL("$3") + ` WHERE tenant = ($2::text[])[array_position($1::text[], aggregate)]`
+		inScope := sample.SQL("$3") + ` WHERE ($2::text[])[array_position($1::text[], aggregate)] IN ('', tenant)`
 		if sampled, err = tallyByAggregate(ctx, tx, inScope, s.aggregates, s.tenants, sample.Percent()); err != nil {
 			return nil, err
 		}

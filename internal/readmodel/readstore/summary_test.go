@@ -100,6 +100,34 @@ func TestASummaryCoversOnlyItsTypesAndItsTenant(t *testing.T) {
 	assert.ErrorIs(t, err, event.ErrNoTenant)
 }
 
+func TestTheTotalsCountCommandsWithAMalformedKey(t *testing.T) {
+	s, pool := side(t)
+	history := readstore.NewHistory(pool, nil)
+	addOutcomes(s, "shared", "", 257, event.Rejected, false)
+	addOutcomes(s, "shared", readstore.UnverifiedMark+"order", 40, event.Invalid, false)
+	addOutcomes(s, "shared", "acme", 1, event.Invalid, false)
+	addOutcomes(s, "secret", "acme", 5, event.Invalid, false)
+	assert.Equal(t, exactTotals("shared", 0, 0, 0, 298), summarize(t, history, "", sharedType).Totals[0])
+
+	addOutcomes(s, "shared", readstore.UnverifiedMark+"order", 3000, event.Invalid, false)
+	assert.Equal(t, exactTotals("shared", 0, 0, 0, 3298), summarize(t, history, "", sharedType).Totals[0],
+		"the sample has them, too")
+}
+
+func TestASenderCanBeGivenWithoutItsKind(t *testing.T) {
+	s, pool := side(t)
+	addOutcomes(s, "shared", "", 4, event.Rejected, false)
+	s.Exec(`UPDATE cqrsflow_history_v1.eventless
+		SET principal = (ARRAY['user:ada', 'service:ada', 'user:bob', NULL])[command_offset]`)
+
+	for sender, want := range map[string]int{"ada": 2, "user:ada": 1, "bob": 1, "anonymous": 1, "eve": 0} {
+		filter := readstore.RefusalFilter{Aggregates: []string{"shared"}, Sender: sender, Limit: 10}
+		found, err := readstore.NewHistory(pool, nil).Refusals(t.Context(), filter)
+		require.NoError(t, err)
+		assert.Len(t, found.Items, want, sender)
+	}
+}
+
 func TestTheLatestEventsLeaveOutDeletedStreams(t *testing.T) {
 	s, pool := side(t)
 	addStreams(s, "shared", "", 3, 12)
