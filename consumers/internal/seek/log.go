@@ -74,6 +74,8 @@ func (l Log) Plan(ctx context.Context, request Request, positions []Position) (o
 		if err != nil {
 			return operator.SeekPlan{}, err
 		}
+
+		to = request.Limits.Apply(Partition{position.Topic, position.Partition}, position.Start, to)
 		if onlyDoubtful {
 			to = min(max(to, position.Earliest), position.Latest)
 		}
@@ -142,7 +144,6 @@ func (l Log) addMove(
 		plan.SkipsWaiting += waiting
 	}
 
-	plan.DeadLetters += int(countBetween(position.Dead, to, math.MaxInt64))
 	plan.Dropped += countBetween(position.Dropped, to, math.MaxInt64)
 	plan.Add(move)
 	return nil

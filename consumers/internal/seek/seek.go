@@ -17,8 +17,28 @@ import (
 type Request struct {
 	To  Target
 	All bool
+	// Limits keeps the seek from going further than an earlier plan, although the log has grown since. It can be nil.
+	Limits Limits
 	// Execute is false if only the plan is wanted. If it is true, the consumer has been paused.
 	Execute bool
+}
+
+// Partition identifies a partition of a topic.
+type Partition struct {
+	Topic  string
+	Number int32
+}
+
+// Limits contains the highest offset to which a seek moves each partition.
+type Limits map[Partition]int64
+
+// Apply returns the offset to which a partition is moved, given its first offset and the offset of the target.
+func (l Limits) Apply(partition Partition, start, target int64) int64 {
+	if limit, isLimited := l[partition]; isLimited {
+		return max(start, min(target, limit))
+	}
+
+	return target
 }
 
 // Target is where a consumer continues. Exactly one field is set.

@@ -39,7 +39,6 @@ func (e *Engine) Seek(ctx context.Context, request seek.Request) (operator.SeekP
 	if found.stored.Positions != nil {
 		var counts store.SeekCounts
 		counts, err = e.cfg.Store.CountForSeek(ctx, found.extent.TopicID, reread)
-		plan.DeadLetters = counts.Dead
 		plan.Dropped = counts.Dropped
 		plan.SkipsWaiting = counts.Skipped
 		plan.Skips += counts.Skipped
@@ -199,6 +198,11 @@ func (e *Engine) targets(ctx context.Context, found *inspection, request seek.Re
 	if len(targets) == 0 {
 		return nil, fmt.Errorf("%w: %s can continue in all partitions, so --to committed moves nothing",
 			event.ErrInvalid, e.cfg.Name)
+	}
+
+	for partition, target := range targets {
+		limited := seek.Partition{Topic: found.extent.Topic, Number: int32(partition)}
+		targets[partition] = request.Limits.Apply(limited, found.extent.Starts[partition], target)
 	}
 
 	return targets, nil

@@ -79,8 +79,7 @@ func (l *Lease) Transact(ctx context.Context, statements *pgx.Batch, finishesJob
 
 // SeekCounts contains the numbers of the jobs that a seek concerns.
 type SeekCounts struct {
-	// Dead counts the dead jobs from the new offsets on, and Dropped the dropped ones.
-	Dead    int
+	// Dropped counts the dropped jobs from the new offsets on.
 	Dropped int64
 	// Skipped counts the waiting jobs before the new offsets.
 	Skipped int64
@@ -95,8 +94,6 @@ func (s *Store) CountForSeek(ctx context.Context, topicID [16]byte, to map[int]i
 		case !isMoved || !strings.HasPrefix(job.Input, prefix):
 		case job.State == jobs.Waiting && !isReadAgain:
 			counts.Skipped++
-		case job.State == jobs.Dead && isReadAgain:
-			counts.Dead++
 		case job.State == jobs.Dropped && isReadAgain:
 			counts.Dropped++
 		}
