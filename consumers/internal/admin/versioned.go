@@ -155,6 +155,7 @@ func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *ope
 
 			if group.members == 0 && group.err == nil && s.belongsToAnotherRelease(progress) {
 				status.Problem = describeAbandonedRebuild(progress)
+				status.Rebuild.Problem = status.Problem
 			}
 
 			done := min(progress.Next, end)

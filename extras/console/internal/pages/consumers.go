@@ -1,11 +1,8 @@
 package pages
 
 import (
-	"errors"
-	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -20,29 +17,6 @@ type consumer operator.ConsumerStatus
 func (c *consumer) Path() string { return consumerPagePath(c.Name) }
 
 func consumerPagePath(name string) string { return Root + "/pipeline/" + url.PathEscape(name) }
-
-// Health returns the condition that needs attention first: removed, paused, stopped, dead-lettered, unknown, behind,
-// waiting or fine.
-func (c *consumer) Health() string {
-	switch {
-	case c.State == operator.StateRemoved:
-		return "removed"
-	case c.Pause != nil:
-		return "paused"
-	case !c.Running, c.Problem != "":
-		return "stopped"
-	case c.DeadLettered > 0:
-		return "dead-lettered"
-	case c.Unknown != "", c.Lag == operator.Unknown:
-		return "unknown"
-	case c.Lag >= lagThreshold:
-		return "behind"
-	case c.Waiting > 0 && c.HasPosition(): // A deadline also waits for calls that have not failed.
-		return "waiting"
-	}
-
-	return "fine"
-}
 
 // Role returns the role of the processes that run the consumer.
 func (c *consumer) Role() string {
@@ -171,85 +145,6 @@ func (c *call) consumerPage() error {
 		data.IsSizeUnknown = ignoreRejection(c.getOptional(path, &data.Size)) != nil
 	}
 
-	return c.render("consumer", page{Title: found.Name, Active: "consumers", Live: liveInterval, Data: data})
-}
-
-// consumerActions has the form fields that each action passes to the API.
-var consumerActions = map[string][]string{
-	"rebuild": nil,
-	"pause":   {"reason"},
-	"resume":  {"yes"},
-	"forget":  {"yes"},
-}
-
-// changeConsumer carries out one of consumerActions.
-func (c *call) changeConsumer() error {
-	name, action := c.r.PathValue("name"), c.r.PathValue("action")
-	fields, exists := consumerActions[action]
-	if !exists {
-		return notFound("This action does not exist.")
-	}
-
-	next := consumerPagePath(name) + "?done=" + action
-	if action == "forget" {
-		if c.r.PostForm.Get("confirm") != name {
-			return badRequest("To forget the consumer, type its name. Nothing was changed.")
-		}
-
-		c.r.PostForm.Set("yes", "true") // the typed name is the confirmation
-		next = Root + "/consumers?done=forget-consumer"
-	}
-
-	if err := c.postToConsumer(action, fields, nil); err != nil {
-		return err
-	}
-
-	return c.redirect(next)
-}
-
-// postToConsumer requests an action for the consumer in the request's path, with some fields of the parsed form.
-func (c *call) postToConsumer(action string, fields []string, out any) error {
-	query := url.Values{}
-	for _, field := range fields {
-		if value := strings.TrimSpace(c.r.PostForm.Get(field)); value != "" {
-			query.Set(field, value)
-		}
-	}
-
-	path := "/v1/pipeline/" + url.PathEscape(c.r.PathValue("name")) + "/" + action + "?" + query.Encode()
-	_, err := c.requestAsUser(http.MethodPost, strings.TrimSuffix(path, "?"), nil, out)
-	return err
-}
-
-// seekData is the data of the page that moves a consumer.
-type seekData struct {
-	Consumer *consumer
-	To       string
-	All      bool
-	// Plan is nil before the form is sent, and if there is a Problem.
-	Plan    *operator.SeekPlan
-	Problem *problem
-}
-
-// seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the
-// field "yes", with which the API executes the plan.
-func (c *call) seek() error {
-	found, err := c.findConsumer()
-	if err != nil {
-		return err
-	}
-
-	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.r.PostForm.Get("all") == "true"}
-	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
-	if c.r.Method == http.MethodPost {
-		err := c.postToConsumer("seek", []string{"to", "all", "yes", "repeatRejected"}, &data.Plan)
-		if ignoreRejection(err) != nil {
-			return err
-		}
-		if errors.As(err, &data.Problem) {
-			result.Status = data.Problem.Status
-		}
-	}
-
-	return c.render("seek", result)
+	done := found.confirmation(c.r.URL.Query())
+	return c.render("consumer", page{Title: found.Name, Active: "consumers", Live: liveInterval, Done: done, Data: data})
 }

@@ -84,6 +84,8 @@ type homeData struct {
 	Concerns []concern
 	Problem  *problem
 	Summary  historySummary
+	// Delay is that of the history, from which the summary comes.
+	Delay *delay
 }
 
 // home shows what has happened and the status of the pipeline, and links to the application's lists and queries.
@@ -121,6 +123,7 @@ func (d *homeData) loadPipeline(c *call) error {
 	switch {
 	case err == nil:
 		d.addLanes(&status)
+		d.Delay = status.delayOf(historyConsumer)
 	case !isProblem:
 		return err
 	// The endpoint is missing if no process with the "api" role serves it, and custom policies may forbid it.
@@ -174,42 +177,9 @@ func (d *homeData) addLanes(status *pipeline) {
 			d.Inbounds = append(d.Inbounds, reader)
 		}
 
-		text := ""
-		switch reader.Health() {
-		case "paused":
-			text = reader.Name + " is paused"
-			if reader.Pause.Reason != "" {
-				text += ": " + reader.Pause.Reason
-			}
-		case "stopped":
-			text = reader.Name + " is not running in any process"
-			if reader.Running {
-				text = withReason(reader.Name+" cannot continue", reader.Problem)
-			} else if reader.Problem != "" {
-				text = withReason(reader.Name+" cannot start", reader.Problem)
-			}
-		case "dead-lettered":
-			text = reader.Name + " has " + formatCount(reader.DeadLettered, "dead letter")
-		case "unknown":
-			text = withReason(reader.Name+" cannot be measured", reader.Unknown)
-		case "behind":
-			text = reader.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(reader.Lag)) + " records"
-			if left := reader.TimeLeft(); left != "" {
-				text += ", for another " + left
-			}
-		case "waiting":
-			text = reader.Name + " has " + formatCount(reader.Waiting, "waiting job")
-		default:
-			continue
+		if text := reader.Concern(); text != "" {
+			d.Concerns = append(d.Concerns, concern{State: reader.Health(), Text: text, Link: reader.Path()})
 		}
-
-		if len(reader.FailingKeys) > 0 {
-			text += "; its key " + reader.FailingKeys[0].Key + " is failing"
-		} else if reader.HiddenKeys > 0 {
-			text += "; one of its keys is failing"
-		}
-
-		d.Concerns = append(d.Concerns, concern{State: reader.Health(), Text: text, Link: reader.Path()})
 	}
 }
 

@@ -21,6 +21,7 @@ type listData struct {
 	table
 	Values url.Values // the values of the filters
 	Pager  pager
+	Delay  *delay
 	listResponse
 }
 
@@ -148,6 +149,7 @@ func (c *call) list() error {
 		}
 	}
 
+	data.Delay = c.delayOf(agg.Plural)
 	query := c.pageQuery(data.Values)
 	if c.cursor() == "" && len(agg.Facets) > 0 {
 		query.Set("facets", strings.Join(agg.Facets, ","))

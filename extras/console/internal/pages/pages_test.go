@@ -504,7 +504,7 @@ func TestPipeline(t *testing.T) {
 	}
 
 	b.api.responses["/v1/pipeline/orders/rebuild"] = `{"version":2}`
-	if p := b.post("/console/pipeline/orders/rebuild", nil); p.to() != "/console/pipeline/orders?done=rebuild" {
+	if p := b.post("/console/pipeline/orders/rebuild", nil); p.to() != "/console/pipeline/orders?done=rebuild&version=2" {
 		t.Errorf("rebuilding: %+v", p)
 	}
 }

@@ -223,8 +223,6 @@ func (c *call) render(view string, data page) error {
 
 // doneMessages confirm an action. The key is the URL parameter "done".
 var doneMessages = map[string]string{
-	"lock":     "The user is locked, and all their sessions have ended.",
-	"unlock":   "The user can log in again.",
 	"roles":    "The new roles apply from now on, also in existing sessions.",
 	"forget":   "The user has been forgotten, and their personal data deleted.",
 	"end":      "The session has ended.",
@@ -240,9 +238,6 @@ var doneMessages = map[string]string{
 		"the link.",
 	"reset":   "Your password has been changed, and all your sessions have ended.",
 	"forgot":  "If there is an account for this address, a link has been emailed to it.",
-	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
-	"pause":   "The pause has begun. The state is “pausing” until all running calls have finished.",
-	"resume":  "The pause has ended.",
 	"sent":    "The command was accepted. This is the result.",
 	"nothing": "The command was accepted, but there was nothing to do.",
 

@@ -1,0 +1,118 @@
+package pages
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+)
+
+// changeConsumer carries out the action in the request's path.
+func (c *call) changeConsumer() error {
+	name, action := c.r.PathValue("name"), c.r.PathValue("action")
+	done := url.Values{"done": {action}}
+	var result operator.VersionResult
+	var err error
+	switch action {
+	case "pause":
+		err = c.postToConsumer(action, c.formValues("reason"), nil)
+	case "resume":
+		err = c.postToConsumer(action, c.formValues("yes"), nil)
+	case "rebuild":
+		err = c.postToConsumer(action, nil, &result)
+	case "cancel-rebuild":
+		result.Version, err = c.cancelRebuild(name)
+	case "forget":
+		return c.forgetConsumer(name)
+	default:
+		return notFound("This action does not exist.")
+	}
+
+	if err != nil {
+		return err
+	}
+	if result.Version > 0 {
+		done.Set("version", strconv.Itoa(result.Version))
+	}
+
+	return c.redirect(consumerPagePath(name) + "?" + done.Encode())
+}
+
+// cancelRebuild cancels the version that the form names, and returns its number. It leaves any other version alone,
+// because the page with the form can be old.
+func (c *call) cancelRebuild(name string) (int, error) {
+	version, err := strconv.Atoi(c.r.PostForm.Get("version"))
+	if err != nil {
+		return 0, badRequest("The form names no version. Nothing was changed.")
+	}
+
+	var list operator.VersionList
+	if err := c.get("/v1/pipeline/versions", &list); err != nil {
+		return 0, err
+	}
+
+	isBeingBuilt := slices.ContainsFunc(list.Items, func(v operator.ProjectionVersion) bool {
+		return v.Projection == name && v.Version == version && v.State == operator.VersionBuilding
+	})
+	if !isBeingBuilt {
+		return version, nil
+	}
+
+	return version, c.postToConsumer("cancel-rebuild", nil, nil)
+}
+
+func (c *call) forgetConsumer(name string) error {
+	if c.r.PostForm.Get("confirm") != name {
+		return badRequest("To forget the consumer, type its name. Nothing was changed.")
+	}
+
+	if err := c.postToConsumer("forget", url.Values{"yes": {"true"}}, nil); err != nil {
+		return err
+	}
+
+	return c.redirect(Root + "/consumers?done=forget-consumer")
+}
+
+// confirmation returns the message that follows an action, given the parameters of the consumer's page. The page keeps
+// these parameters while it refreshes itself, so the message says only what the current status shows.
+func (c *consumer) confirmation(params url.Values) string {
+	action := params.Get("done")
+	version, _ := strconv.Atoi(params.Get("version")) // 0 is no version
+	isBeingBuilt := c.Rebuild != nil && c.Rebuild.Version == version
+	switch {
+	case c.State == operator.StateUnknown:
+		return ""
+	case action == "pause" && c.State == operator.StatePausing:
+		return "The pause has begun. The state is “pausing” until all running calls have finished."
+	case action == "pause" && c.State == operator.StatePaused:
+		return "The consumer is paused."
+	case action == "resume" && c.Pause == nil:
+		return "The pause has ended."
+	case version <= 0:
+		return ""
+	case action == "rebuild" && isBeingBuilt:
+		return fmt.Sprintf("Version %d has been requested.", version)
+	case action == "rebuild" && c.Version == version:
+		return fmt.Sprintf("The rebuild has finished. Queries read version %d.", version)
+	case action == "cancel-rebuild" && c.Version == version:
+		return fmt.Sprintf("It was too late to cancel the rebuild. Queries read version %d.", version)
+	case action == "cancel-rebuild" && !isBeingBuilt:
+		return fmt.Sprintf("Version %d is no longer being built.", version)
+	}
+
+	return ""
+}
+
+// formValues returns those of some fields of the parsed form that are not empty.
+func (c *call) formValues(names ...string) url.Values { return nonEmpty(c.r.PostForm, names) }
+
+// postToConsumer requests an action for the consumer in the request's path.
+func (c *call) postToConsumer(action string, query url.Values, out any) error {
+	path := "/v1/pipeline/" + url.PathEscape(c.r.PathValue("name")) + "/" + action + "?" + query.Encode()
+	_, err := c.requestAsUser(http.MethodPost, strings.TrimSuffix(path, "?"), nil, out)
+	return err
+}
