@@ -355,7 +355,7 @@ func TestWhatBelongsTogether(t *testing.T) {
 	if got := outline.String(); got != "[OrderPlacedOrderPaid[PurchaseRecorded]]" {
 		t.Errorf("the tree is %s in\n%s", got, p.body)
 	}
-	if !strings.Contains(p.body, "/console/related?id=a%26b&amp;cursor=more") {
+	if !strings.Contains(p.body, "/console/related?cursor=more&amp;id=a%26b") {
 		t.Errorf("there is no link to the next page:\n%s", p.body)
 	}
 }
@@ -505,7 +505,7 @@ func TestPipeline(t *testing.T) {
 	}
 
 	b.api.responses["/v1/pipeline/orders/rebuild"] = `{"version":2}`
-	if p := b.post("/console/pipeline/orders/rebuild", nil); p.to() != "/console/pipeline/orders?done=rebuild" {
+	if p := b.post("/console/pipeline/orders/rebuild", nil); p.to() != "/console/pipeline/orders?done=rebuild&version=2" {
 		t.Errorf("rebuilding: %+v", p)
 	}
 }

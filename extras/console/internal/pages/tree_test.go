@@ -176,9 +176,9 @@ func TestAFormIsItsBody(t *testing.T) {
 		},
 	}
 	const body = `{"any":{"a":[1]},"lines":[{"gift":true,"n":12,"sku":"a"},{"sku":"b"}],"note":"x"}`
-	var value any
-	if err := json.Unmarshal([]byte(body), &value); err != nil {
-		t.Fatal(err)
+	typed := url.Values{
+		"any": {`{"a":[1]}`}, "note": {"x"},
+		"lines[0].gift": {"true"}, "lines[0].n": {"12"}, "lines[0].sku": {"a"}, "lines[1].sku": {"b"},
 	}
 
 	form := url.Values{}
@@ -191,7 +191,7 @@ func TestAFormIsItsBody(t *testing.T) {
 			}
 		}
 	}
-	fill(c.fields(&command{Schema: s}, value))
+	fill(c.fields(&command{Schema: s}, c.readForm(s, typed, "")))
 	got, wrong := c.toJSON(s, withoutEmptyItems(c.readForm(s, form, "")), "", utc)
 	if b, err := json.Marshal(got); string(b) != body || err != nil || wrong != nil {
 		t.Errorf("%s, %v, %v", b, err, wrong)

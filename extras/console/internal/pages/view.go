@@ -63,16 +63,11 @@ func parseViews() (views, error) {
 		"rate":  formatRate,
 		"title": capitalize,
 		// The alerts of the Helm chart link to the same pages.
-		"runbook": func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
-		"short":   func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
-		"user": func(principal string) string { // the user's ID; empty for other principals
-			id, ok := strings.CutPrefix(principal, "user:")
-			if !ok {
-				return ""
-			}
-
-			return id
-		},
+		"runbook":    func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
+		"short":      func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
+		"person":     personLink,
+		"personText": personText,
+		"nameRemark": nameRemark,
 		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
 		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
@@ -233,17 +228,16 @@ func (c *call) render(view string, data page) error {
 		return fmt.Errorf("page %s: %w", view, err)
 	}
 
+	body := c.namePeople(html)
 	c.writeCookies()
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	c.w.WriteHeader(max(data.Status, http.StatusOK))
-	_, _ = c.w.Write(html) // fails only if the caller has gone
+	_, _ = c.w.Write(body) // fails only if the caller has gone
 	return nil
 }
 
 // doneMessages confirm an action. The key is the URL parameter "done".
 var doneMessages = map[string]string{
-	"lock":     "The user is locked, and all their sessions have ended.",
-	"unlock":   "The user can log in again.",
 	"roles":    "The new roles apply from now on, also in existing sessions.",
 	"forget":   "The user has been forgotten, and their personal data deleted.",
 	"end":      "The session has ended.",
@@ -257,11 +251,8 @@ var doneMessages = map[string]string{
 	"language": "The language of your emails has been changed.",
 	"address": "An email with a link is on its way to the new address. Your address changes once you have followed " +
 		"the link.",
-	"reset":   "Your password has been changed, and all your sessions have ended.",
-	"forgot":  "If there is an account for this address, a link has been emailed to it.",
-	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
-	"pause":   "The pause has begun. The state is “pausing” until all running calls have finished.",
-	"resume":  "The pause has ended.",
+	"reset":  "Your password has been changed, and all your sessions have ended.",
+	"forgot": "If there is an account for this address, a link has been emailed to it.",
 
 	"forget-consumer": "The state of the removed consumer has been deleted.",
 }
