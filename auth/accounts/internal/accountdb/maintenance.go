@@ -17,8 +17,8 @@ const (
 	maxUnknownAddresses = 100_000
 )
 
-// Prune deletes obsolete sessions (see pruneSessions), stale sources and expired notices. If there are too many unknown
-// addresses, it also deletes the least recently tried addresses.
+// Prune deletes obsolete sessions (see pruneSessions), stale sources, and expired notices and responses. If there are
+// too many unknown addresses, it also deletes the least recently tried addresses.
 func (s *Store) Prune(ctx context.Context) error {
 	now := s.decisionTime(time.Now(), time.Time{})
 	if err := s.pruneSessions(ctx, now); err != nil {
@@ -31,6 +31,11 @@ func (s *Store) Prune(ctx context.Context) error {
 	}
 
 	_, err = s.exec(ctx, "DELETE FROM {accounts}.notices WHERE created_at < $1", now.Add(-noticeRetention))
+	if err != nil {
+		return classifyError(err)
+	}
+
+	_, err = s.exec(ctx, "DELETE FROM {accounts}.responses WHERE expires_at < $1", now)
 	if err != nil {
 		return classifyError(err)
 	}

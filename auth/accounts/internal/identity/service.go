@@ -43,6 +43,7 @@ type keys struct {
 	challenges    secret.Keys // encrypt the challenges between the first and the second factor
 	registrations secret.Keys // encrypt the content of registration links
 	refresh       secret.Keys // sign refresh tokens
+	responses     secret.Keys // hash requests with an idempotency key, and encrypt their responses
 	addresses     secret.Keys // hash e-mail addresses and network addresses
 }
 
@@ -71,6 +72,7 @@ func New(cfg Config) (*Service, error) {
 			challenges:    secrets.Derive("mfa challenge"),
 			registrations: secrets.Derive("registration"),
 			refresh:       secrets.Derive("refresh token"),
+			responses:     secrets.Derive("response"),
 			addresses:     secrets.Derive("address"),
 		},
 	}
