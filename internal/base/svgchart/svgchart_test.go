@@ -7,6 +7,7 @@ import (
 	"html/template"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -100,5 +101,17 @@ func TestGeometry(t *testing.T) {
 
 	if all := bars + estimates + columns; strings.Contains(all, "viewBox") {
 		t.Errorf("text is scaled: %s", all)
+	}
+}
+
+func TestTicksHaveNoRoundingErrors(t *testing.T) {
+	var ticks []float64
+	svgchart.Columns("share", []svgchart.Bar{{Value: 1}}, func(v float64) string {
+		ticks = append(ticks, v)
+		return ""
+	})
+
+	if want := []float64{0.2, 0.4, 0.6, 0.8, 1}; !slices.Equal(ticks, want) {
+		t.Errorf("got the ticks %v, want %v", ticks, want)
 	}
 }

@@ -212,13 +212,24 @@ func (s *Service) requireScope(ctx context.Context, origin reads.Origin, action 
 func (s *Service) requireScopeOfQuery(
 	ctx context.Context, origin reads.Origin, action string, isPublic bool,
 ) (policy.Scope, error) {
+	scope := s.scopeOfQuery(ctx, action, isPublic)
+	if scope.IsNone() {
+		return scope, s.denyByPolicy(ctx, origin, action)
+	}
+
+	return scope, nil
+}
+
+// scopeOfQuery returns the rows that the caller may see with a list or a custom query.
+func (s *Service) scopeOfQuery(ctx context.Context, action string, isPublic bool) policy.Scope {
+	caller := s.callerFor(ctx, action)
 	if isPublic && s.HasPolicies() {
-		if scope := s.cfg.Access.PublicScope(s.callerFor(ctx, action), action); !scope.IsNone() {
-			return scope, nil
+		if scope := s.cfg.Access.PublicScope(caller, action); !scope.IsNone() {
+			return scope
 		}
 	}
 
-	return s.requireScope(ctx, origin, action)
+	return s.Scope(caller, action)
 }
 
 // scopeOf returns the streams of an aggregate type for which the caller has a permission.

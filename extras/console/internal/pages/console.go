@@ -168,6 +168,8 @@ type call struct {
 	zone zone
 	// typed contains what the user has entered into a form that the page shows again.
 	typed url.Values
+	// offered caches the result of offers.
+	offered *offers
 	// isRestored is true if typed comes from a draft.
 	isRestored bool
 	// failure is the reason why the submitted form has failed, if formOf shows its page again.

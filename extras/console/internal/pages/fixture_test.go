@@ -48,7 +48,11 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.requests = append(f.requests, request{r.Method, r.URL.RequestURI(), string(body), r.Header.Clone(), r.RemoteAddr})
+	if r.URL.Path != permissionsPath { // Every page requests it.
+		received := request{r.Method, r.URL.RequestURI(), string(body), r.Header.Clone(), r.RemoteAddr}
+		f.requests = append(f.requests, received)
+	}
+
 	problem := func(status int, code string) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(status)
@@ -220,3 +224,16 @@ func (b *fixture) login() {
 }
 
 const sessionCookie = "__Host-cqrsflow-console"
+
+const permissionsPath = "/v1/principal/permissions"
+
+// open is like get, but follows redirects.
+func (b *fixture) open(path string) page {
+	b.t.Helper()
+	p := b.get(path)
+	for p.to() != "" {
+		p = b.get(p.to())
+	}
+
+	return p
+}

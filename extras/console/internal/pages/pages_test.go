@@ -76,7 +76,7 @@ func TestHostileContentIsText(t *testing.T) {
 		"/console/related?id=" + q, "/console/streams/order/o-1",
 		"/console/lists/order?q=" + q + "&status=" + q, "/console/", "/console/users", "/console/find?q=" + q,
 		"/console/streams/order/o-1?at=" + q, "/console/streams/order/o-1?version=" + q,
-		"/console/send?aggregate=order&command=place&id=" + q,
+		"/console/send?aggregate=order&command=place&key=k&id=" + q,
 		"/console/login?next=" + q, "/console/streams/experiment/bad",
 		"/console/streams/" + url.PathEscape(hostile) + "/x",
 	} {
@@ -169,7 +169,7 @@ func TestOnlyWhatIsPossibleIsOffered(t *testing.T) {
 	}
 
 	b.api.paths()
-	form := b.get("/console/send?aggregate=order&command=pay&id=o-1&back=yes")
+	form := b.open("/console/send?aggregate=order&command=pay&id=o-1&back=yes")
 	if requests := b.api.paths(); form.status != 200 || !strings.Contains(form.body, `name="back" value="yes"`) ||
 		len(requests) != 0 {
 		t.Errorf("%d, the API received %v", form.status, requests)
@@ -381,7 +381,7 @@ func TestAStreamWithoutItsHistory(t *testing.T) {
 		b.api.responses["/v1/me"] = `{"id":"u-1","roles":[` + roles + `]}`
 		b.login()
 		for path, response := range map[string]string{
-			"orders/o-1":    `{"id":"o-1","status":"paid"}`,
+			"orders/o-1":    `{"id":"o-1","version":2,"status":"paid"}`,
 			"customers/ada": `{"id":"ada","units":77}`,
 		} {
 			b.api.responses["/v1/"+path], b.api.responses["/v1/"+path+"/state"] = response, rejected
@@ -608,7 +608,7 @@ func menuOf(t *testing.T, roles string) (parts []string) {
 	b := newFixture(t)
 	b.api.responses["/v1/me"] = `{"id":"u-1","roles":[` + roles + `]}`
 	b.login()
-	_, menu, _ := strings.Cut(b.get("/console/send?aggregate=order&command=place").body, "<nav")
+	_, menu, _ := strings.Cut(b.open("/console/send?aggregate=order&command=place").body, "<nav")
 	menu, _, _ = strings.Cut(menu, "</nav>")
 	for _, m := range regexp.MustCompile(`>([A-Z]\w+)</a>`).FindAllStringSubmatch(menu, -1) {
 		parts = append(parts, m[1])
@@ -621,7 +621,7 @@ func menuOf(t *testing.T, roles string) (parts []string) {
 func TestSendACommand(t *testing.T) {
 	b := newFixture(t)
 	b.login()
-	p := b.get("/console/send?aggregate=order&command=place&id=o-1")
+	p := b.open("/console/send?aggregate=order&command=place&id=o-1")
 	key := regexp.MustCompile(`name="key" value="([^"]+)"`).FindStringSubmatch(p.body)
 	if key == nil || !strings.Contains(p.body, `name="lines[0].sku"`) {
 		t.Fatalf("the form is\n%s", p.body)
@@ -690,7 +690,7 @@ func TestOnlyAFormThatMayHaveBeenAcceptedWarnsOfEarlierAttempts(t *testing.T) {
 func TestEnterSends(t *testing.T) {
 	b := newFixture(t)
 	b.login()
-	_, form, _ := strings.Cut(b.get("/console/send?aggregate=order&command=place").body,
+	_, form, _ := strings.Cut(b.open("/console/send?aggregate=order&command=place").body,
 		`<form method="post" action="/console/send"`)
 	if first := regexp.MustCompile(`<button[^>]*>`).FindString(form); first == "" || strings.Contains(first, "more") {
 		t.Errorf("the first button is %s", first)
@@ -831,7 +831,8 @@ func TestTheOwnAccount(t *testing.T) {
 	}
 
 	b.api.paths()
-	if p := b.post("/console/account/delete", url.Values{}); p.status != 400 || len(b.api.paths()) != 0 {
+	if p := b.post("/console/account/delete", url.Values{}); p.status != 400 ||
+		slices.ContainsFunc(b.api.paths(), func(r request) bool { return r.method != http.MethodGet }) {
 		t.Errorf("without confirmation: %d", p.status)
 	}
 

@@ -17,6 +17,8 @@ type queryData struct {
 	Problem *problem // set if the value of a parameter is invalid
 	Values  url.Values
 	Results []*queryResult
+	// IsInOtherZone is true if the user's other pages are not in UTC, as this page is.
+	IsInOtherZone bool
 }
 
 // queryResult is a table that shows a query's response, or a part of it.
@@ -49,6 +51,7 @@ func (c *call) query() error {
 
 	// The parameters are texts that only the query understands, and it has already grouped its rows by its own days.
 	// Neither can be converted to the browser's zone.
+	data.IsInOtherZone = c.zone != utc
 	c.zone = utc
 
 	var response []byte

@@ -30,7 +30,7 @@ func TestAQueryCanReturnAnyValue(t *testing.T) {
 	}{
 		"structs": {response: `[{"k":"a","n":2},{"k":"b","n":0}]`, want: "k n a 2 b 0", charts: 1},
 		"texts":   {response: `["a",""]`, want: "value a –"},
-		"mixed":   {response: `[null,{"a":1},[2]]`, want: "value a – – – 1 [2] –"},
+		"mixed":   {response: `[null,{"a":1},[2]]`, want: "value a – – – 1 2 –"},
 		"number":  {response: `1234`, want: "value 1,234"},
 		"false":   {response: `false`, want: "value false"},
 		"money":   {response: `{"amount":"1.50","currency":"USD"}`, want: "value 1.50 USD"},
@@ -43,6 +43,11 @@ func TestAQueryCanReturnAnyValue(t *testing.T) {
 		},
 		"map of structs": {schema: mapSchema, response: `{"a":{"key":"x"}}`, want: "(key) key a x"},
 		"struct":         {response: `{"z":0,"a":null}`, want: "z a 0 –"},
+		"nested":         {response: `[{"k":{"n":[1,2],"on":true}}]`, want: "k n 1 2 on yes"},
+		"months": {
+			response: `[{"month":"2027-01-01T00:00:00Z","last":"2027-01-31T10:00:00Z"}]`,
+			want:     "month last 2027-01-01 2027-01-31 10:00",
+		},
 		"struct with lists": {
 			response: `{"best":[{"k":"a"}],"total":7,"worst":[]}`,
 			want:     "total 7 best k a worst Nothing found.",

@@ -64,6 +64,8 @@ func (r *renderer) funcs() template.FuncMap {
 			return time.Date(year, month, day-days, 0, 0, 0, 0, time.UTC)
 		},
 
+		"offers": func() *offers { return r.call.offers() },
+
 		"note":     r.fields.note,
 		"errorsOf": r.fields.of,
 		// "typed" returns what the user has entered into an input of a form that is shown again, or else the default.

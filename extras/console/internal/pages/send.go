@@ -55,6 +55,15 @@ func (c *call) sendPage() error {
 		return err
 	}
 
+	if !c.offers().Command(data.Aggregate.Name, data.Command.Name) {
+		return &problem{
+			Status: http.StatusForbidden,
+			Code:   "permission_denied",
+			Title:  "Permission denied",
+			Detail: "You may not send this command.",
+		}
+	}
+
 	// The key is in the address, so that the form has the same key after Back.
 	if params.Get("key") == "" {
 		params.Set("key", data.Key)

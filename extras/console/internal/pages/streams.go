@@ -111,6 +111,9 @@ type summary struct {
 // previews are the outcomes that commands would have now.
 type previews []api.Preview
 
+// IsEmpty reports whether the API has responded that the user may send no command to the stream.
+func (p previews) IsEmpty() bool { return p != nil && len(p) == 0 }
+
 // WithAccepted returns the previews whose Accepted field has the given value.
 func (p previews) WithAccepted(accepted bool) previews {
 	return slices.DeleteFunc(slices.Clone(p), func(v api.Preview) bool { return v.Accepted != accepted })
@@ -405,8 +408,8 @@ func (c *call) respondIfUnchanged(agg *aggregate, id, path string) bool {
 	return true
 }
 
-// previews returns the outcomes that the commands would have now. If the API rejects the request, the result is empty
-// and the page offers all commands.
+// previews returns the outcomes that the commands would have now. If the API rejects the request, the result is nil,
+// and the page offers all commands that the user may send to any stream.
 func (c *call) previews(path string) (previews, error) {
 	var list struct{ Items previews }
 	err := ignoreRejection(c.get(path+"/preview", &list))

@@ -48,7 +48,7 @@ type page struct {
 	Providers             []string
 	Accounts, Experiments bool
 	Product               string
-	// Lists are the aggregates that have a list.
+	// Lists are the aggregates whose list the user is offered.
 	Lists []aggregate
 	// ReloadUnlessZone is the browser's time zone as far as the server knows it. If that is wrong, the script reloads the
 	// page. It is empty for a page that has no times, or whose reload would repeat a form.
@@ -211,7 +211,9 @@ func (c *call) render(view string, data page) error {
 		}
 
 		if known := c.cachedCatalog(); known != nil {
-			data.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.HasList })
+			data.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool {
+				return !c.offers().List(&a)
+			})
 		}
 	}
 

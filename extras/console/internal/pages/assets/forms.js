@@ -44,3 +44,10 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   event.stopPropagation();
 }, { capture: true });
+
+// After Back, the browser may show a page as it was. A login or a change of an account is then a new request, which the
+// server must not take for a repetition.
+addEventListener("pageshow", (event) => {
+  if (!event.persisted) return;
+  for (const input of document.querySelectorAll('form[action^="/console/"] [name=once]')) input.value = crypto.randomUUID();
+});
