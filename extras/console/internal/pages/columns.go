@@ -31,9 +31,6 @@ func (a *aggregate) columns(items []map[string]json.RawMessage) (columns []strin
 		if stem, ok := strings.CutSuffix(f.Name, "From"); ok { // placedFrom filters by placedAt
 			add(stem + "At")
 		}
-		if rest, ok := strings.CutPrefix(f.Name, "min"); ok && rest != "" { // minTotal filters by total
-			add(strings.ToLower(rest[:1]) + rest[1:])
-		}
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(isScalar)) {

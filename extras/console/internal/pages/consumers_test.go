@@ -78,7 +78,7 @@ func TestAFailingKeyIsShown(t *testing.T) {
 
 func TestConsumersOfAllKinds(t *testing.T) {
 	for path, c := range map[string]struct{ shown, absent []string }{
-		"/console/": {shown: []string{"billing is paused: wrong prices", "expiry cannot continue"}},
+		"/console/": {shown: []string{"billing is paused: wrong prices", "expiry is running, but has a problem"}},
 		"/console/consumers": {
 			shown: []string{"1,200", "4,000", "wrong prices", "the list is behind", "deadline", "status removed"},
 		},

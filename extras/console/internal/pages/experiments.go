@@ -11,6 +11,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/svgchart"
 )
 
+const (
+	// experimentAggregate is the type of the streams of experiments, and experimentsConsumer is their read model.
+	experimentAggregate = "experiment"
+	experimentsConsumer = "experiments"
+	// experimentRefresh is the time between two refreshes, in seconds. Each one computes the results anew.
+	experimentRefresh = 5
+)
+
 // listedExperiment is an experiment in the list.
 type listedExperiment struct {
 	ID, Status string
@@ -23,17 +31,18 @@ type experimentsData struct {
 	Items  []listedExperiment
 	Cursor string
 	Pager  pager
+	Delay  *delay
 }
 
 // experiments shows the list of experiments.
 func (c *call) experiments() error {
-	data := &experimentsData{}
+	data := &experimentsData{Delay: c.delayOf(experimentsConsumer)}
 	if err := c.get("/v1/experiments?"+c.pageQuery(nil).Encode(), data); err != nil {
 		return err
 	}
 
 	data.Pager = c.pagerOf("/experiments", nil, data.Cursor)
-	return c.render("experiments", page{Title: "Experiments", Active: "experiments", Data: data})
+	return c.render("experiments", page{Title: "Experiments", Active: "experiments", Live: experimentRefresh, Data: data})
 }
 
 // results are an experiment's results, as the API returns them.
@@ -85,13 +94,21 @@ func (r *results) Chart() template.HTML {
 		})
 }
 
+// experimentData is the data of an experiment's page.
+type experimentData struct {
+	results
+	Delay *delay
+}
+
 // experiment shows an experiment's results, or its plan if it has not started.
 func (c *call) experiment() error {
-	r := &results{}
-	if err := c.get("/v1/experiments/"+url.PathEscape(c.r.PathValue("id"))+"/results", r); err != nil {
+	id := c.r.PathValue("id")
+	data := &experimentData{Delay: c.delayOf(experimentsConsumer)}
+	if err := c.get("/v1/experiments/"+url.PathEscape(id)+"/results", &data.results); err != nil {
 		return err
 	}
 
-	r.Experiment = cmp.Or(r.Experiment, c.r.PathValue("id"))
-	return c.render("experiment", page{Title: "experiment/" + r.Experiment, Active: "experiments", Data: r})
+	data.Experiment = cmp.Or(data.Experiment, id)
+	title := experimentAggregate + "/" + data.Experiment
+	return c.render("experiment", page{Title: title, Active: "experiments", Live: experimentRefresh, Data: data})
 }

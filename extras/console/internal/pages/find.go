@@ -16,10 +16,14 @@ type findData struct {
 	Related bool
 	// Lists contain the streams that match the words.
 	Lists []*listData
+	// Users are those whose ID, name or address matches. AreUsersUnknown is true if that search has failed.
+	Users           userList
+	AreUsersUnknown bool
+	Delay           *delay
 }
 
-// find searches for a text as the name of a list, a stream ID, a command ID, a correlation ID, and as words. If the
-// text has only one match, find redirects to that match.
+// find searches for a text as the name of a list, a stream ID, a command ID, a correlation ID, a user, and as words.
+// If the text has only one match, find redirects to that match.
 func (c *call) find() error {
 	text := strings.TrimSpace(c.r.URL.Query().Get("q"))
 	if text == "" {
@@ -31,20 +35,17 @@ func (c *call) find() error {
 		return err
 	}
 
-	kind, id, hasSlash := strings.Cut(text, "/")
-	for _, agg := range known.Aggregates {
-		switch {
-		case hasSlash && id != "" && (kind == agg.Name || kind == agg.Plural):
-			return c.redirect(Root + "/streams/" + agg.Name + "/" + url.PathEscape(id))
-		case agg.HasList && (strings.EqualFold(text, agg.Name) || strings.EqualFold(text, agg.Plural)):
-			return c.redirect(Root + "/lists/" + agg.Name)
-		}
+	if agg, id := known.splitStreamName(text); agg != nil {
+		return c.redirect(Root + "/streams/" + agg.Name + "/" + url.PathEscape(id))
+	}
+	if agg := known.findByNameOrPlural(text); agg != nil && agg.HasList {
+		return c.redirect(Root + "/lists/" + agg.Name)
 	}
 
 	data := &findData{Text: text}
 	streamExists := make([]bool, len(known.Aggregates))
 	lists := make([]*listData, len(known.Aggregates))
-	// The first search looks for related events and commands. The loop adds the searches in each aggregate type.
+	// The first searches look for related events and commands, and for users. The loop adds those in each aggregate type.
 	searches := []func(*call) error{func(c *call) error {
 		var found struct {
 			Items    []struct{}
@@ -54,7 +55,7 @@ func (c *call) find() error {
 		err := ignoreRejection(c.get("/v1/events?"+query.Encode(), &found))
 		data.Related = len(found.Items)+len(found.Rejected) > 0
 		return err
-	}}
+	}, data.loadUsers}
 	for i := range known.Aggregates {
 		agg := &known.Aggregates[i]
 		if event.CheckStreamID(event.StreamID(text)) == nil {
@@ -97,17 +98,31 @@ func (c *call) find() error {
 		}
 	}
 
-	switch {
+	switch users := data.Users.Items; {
+	case len(users) == 1 && len(data.Streams) == 0 && len(data.Lists) == 0 && !data.Related:
+		return c.redirect(Root + "/users/" + url.PathEscape(users[0].ID))
+	case len(users) > 0: // The page lists them with the other matches.
 	case len(data.Streams) == 1 && !data.Related:
 		return c.redirect(Root + "/streams/" + data.Streams[0])
 	case len(data.Streams) == 0 && data.Related:
 		return c.redirect(Root + "/related?" + url.Values{"id": {text}}.Encode())
 	case len(data.Streams) == 0 && len(data.Lists) == 0 && c.session.SeesRefusals():
 		refused := &refusalsData{Filter: url.Values{"stream": {text}}}
-		if c.loadRefusals(refused) == nil && len(refused.Items) > 0 {
+		if c.loadRefusals(refused, refused.Filter) == nil && len(refused.Items) > 0 {
 			return c.redirect(refused.Link())
 		}
 	}
 
+	data.Delay = c.delayOf(historyConsumer)
 	return c.render("find", page{Title: fmt.Sprintf("“%s”", text), Data: data})
+}
+
+// loadUsers searches the users. The other results are also useful without them, so a problem of the API is no error.
+func (d *findData) loadUsers(c *call) (err error) {
+	if c.seesUsers() {
+		d.Users, err = c.findUsers(d.Text)
+		d.AreUsersUnknown = err != nil
+	}
+
+	return nil
 }

@@ -1,23 +1,57 @@
 package pages
 
-import "github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
+)
 
 // operationsData is the data of the page of operations.
 type operationsData struct {
 	jobs.ActionPage
-	Consumer string
-	Pager    pager
+	// Filter contains the page's filters that are not empty.
+	Filter  url.Values
+	Pager   pager
+	Problem *problem
 }
 
 // operations shows what operators have asked for, the latest first.
 func (c *call) operations() error {
-	filter := c.filterOf("consumer")
-	data := &operationsData{Consumer: filter.Get("consumer")}
-	query := c.pageQuery(filter)
-	if err := c.get("/v1/pipeline/operations?"+query.Encode(), &data.ActionPage); err != nil {
+	data := &operationsData{Filter: c.filterOf("consumer", "stream")}
+	result := page{Title: "Operations", Active: "jobs", Data: data}
+	err := c.get("/v1/pipeline/operations?"+c.pageQuery(data.Filter).Encode(), &data.ActionPage)
+	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
+		result.Status = data.Problem.Status
+	} else if err != nil {
 		return err
 	}
 
-	data.Pager = c.pagerOf("/operations", filter, data.Cursor)
-	return c.render("operations", page{Title: "Operations", Active: "jobs", Data: data})
+	data.Pager = c.pagerOf("/operations", data.Filter, data.Cursor)
+	return c.render("operations", result)
+}
+
+// effect is what an action has affected, apart from its consumer.
+type effect struct {
+	// User is a principal, or empty.
+	User string
+	// Details are the action's details without that user.
+	Details   string
+	NamesJobs bool
+}
+
+// effectOf returns the effect of an action. The details of an action on a user begin with the user's ID.
+func effectOf(action jobs.Action) effect {
+	id, rest, _ := strings.Cut(action.Details, " ")
+	if strings.HasPrefix(string(action.Verb), "user ") && uuid.Validate(id) == nil {
+		return effect{User: "user:" + id, Details: rest}
+	}
+
+	namesJobs := slices.Contains([]jobs.Verb{jobs.Retry, jobs.Drop, jobs.Redo}, action.Verb)
+	return effect{Details: action.Details, NamesJobs: namesJobs}
 }

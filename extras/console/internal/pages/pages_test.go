@@ -854,13 +854,13 @@ func TestUsersAreFoundByAddress(t *testing.T) {
 	b.login()
 	b.api.responses["/v1/users?email=ada%40example.org"] = `{"items":[{"id":"u-2","name":"Ada","status":"active"}]}`
 	b.api.responses["/v1/users?email=eve%40example.org"] = `{"items":[]}`
-	if p := b.get("/console/users?email=ada%40example.org"); !strings.Contains(p.body, `href="/console/users/u-2"`) ||
-		strings.Contains(p.body, "There is no user") {
+	if p := b.get("/console/users?q=ada%40example.org"); !strings.Contains(p.body, `href="/console/users/u-2"`) ||
+		strings.Contains(p.body, "No user") {
 		t.Errorf("%+v", p)
 	}
 
-	if p := b.get("/console/users?email=eve%40example.org"); !strings.Contains(p.body,
-		"There is no user with this address.") {
+	if p := b.get("/console/users?q=eve%40example.org"); !strings.Contains(p.body,
+		"No user matches.") {
 		t.Errorf("%+v", p)
 	}
 }

@@ -74,6 +74,7 @@ func TestTheSearchFindsUsers(t *testing.T) {
 	b := newPeopleFixture(t, "admin")
 	delete(b.api.responses, "/v1/events")
 	delete(b.api.responses, "/v1/orders")
+	delete(b.api.responses, "/v1/refusals")
 	for text, query := range map[string]string{
 		"gra":               "limit=10&q=gra",
 		"grace@example.org": "email=grace%40example.org",

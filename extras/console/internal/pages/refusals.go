@@ -1,8 +1,11 @@
 package pages
 
 import (
+	"errors"
+	"maps"
+	"net/http"
 	"net/url"
-	"time"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
@@ -11,8 +14,13 @@ import (
 type refusalsData struct {
 	api.RefusalList
 	// Filter contains the page's parameters that are not empty.
-	Filter url.Values
-	Pager  pager
+	Filter  url.Values
+	Pager   pager
+	Problem *problem
+	Delay   *delay
+	// Senders are the users whose name or address is the filter's sender. If there is only one, the page has that
+	// user's commands.
+	Senders []user
 	// IsMissing is true if the page is shown instead of a stream that does not exist.
 	IsMissing bool
 }
@@ -22,25 +30,83 @@ func (d *refusalsData) Link(pairs ...string) string { return linkWith("/refusals
 
 // refusals shows the commands that were refused.
 func (c *call) refusals() error {
-	data := &refusalsData{Filter: c.filterOf("sender", "code", "aggregate", "stream", "from", "to")}
-	if err := c.loadRefusals(data); err != nil {
+	known, err := c.loadCatalog()
+	if err != nil {
 		return err
 	}
 
-	return c.render("refusals", page{Title: "Refused commands", Active: "refusals", Data: data})
+	data := &refusalsData{Filter: c.filterOf("sender", "code", "aggregate", "stream", "from", "to")}
+	known.splitStreamFilter(data.Filter)
+	data.Delay = c.delayOf(historyConsumer) // before the list, which is then at least as new
+	result := page{Title: "Refused commands", Active: "refusals", Data: data}
+	err = c.searchRefusals(data)
+	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
+		result.Status = data.Problem.Status
+	} else if err != nil {
+		return err
+	}
+
+	return c.render("refusals", result)
 }
 
-func (c *call) loadRefusals(data *refusalsData) error {
-	const layoutOfInput = "2006-01-02T15:04"
-	params := c.pageQuery(data.Filter)
-	for _, name := range []string{"from", "to"} {
-		if limit, err := time.Parse(layoutOfInput, params.Get(name)); err == nil {
-			params.Set(name, limit.Format(time.RFC3339))
+// splitStreamFilter replaces the name of a stream, such as order/o-1, with the filters by type and by ID. It also
+// accepts the plural of a type.
+func (c *catalog) splitStreamFilter(filter url.Values) {
+	for _, name := range []string{"sender", "aggregate", "stream"} {
+		if agg, id := c.splitStreamName(filter.Get(name)); agg != nil {
+			filter.Del(name)
+			filter.Set("aggregate", agg.Name)
+			filter.Set("stream", id)
 		}
 	}
 
+	if agg := c.findByNameOrPlural(filter.Get("aggregate")); agg != nil {
+		filter.Set("aggregate", agg.Name)
+	}
+}
+
+// searchRefusals loads the refusals. If the sender has none and is no principal, it may be a user's name or address.
+func (c *call) searchRefusals(data *refusalsData) error {
+	sender := data.Filter.Get("sender")
+	err := c.loadRefusals(data, data.Filter)
+	if err != nil || len(data.Items) > 0 || sender == "" || sender == "anonymous" || strings.Contains(sender, ":") {
+		return err
+	}
+
+	isAddress := strings.Contains(sender, "@")
+	if !c.seesUsers() {
+		if isAddress {
+			return invalidField("sender", "must be an ID, because you cannot look up users by their email address")
+		}
+
+		return nil
+	}
+
+	found, err := c.findUsers(sender)
+	data.Senders = found.Items
+	switch {
+	case err != nil:
+		return err
+	case len(found.Items) == 0 && isAddress:
+		return invalidField("sender", "is not the email address of any user")
+	case len(found.Items) != 1:
+		return nil
+	}
+
+	filter := maps.Clone(data.Filter)
+	filter.Set("sender", "user:"+found.Items[0].ID)
+	return c.loadRefusals(data, filter)
+}
+
+// loadRefusals requests the selected page of the refusals that match a filter.
+func (c *call) loadRefusals(data *refusalsData, filter url.Values) error {
+	params := c.pageQuery(filter)
+	if err := convertTimes(params, c.zone.start, "from", "to"); err != nil {
+		return err
+	}
+
 	err := c.get("/v1/refusals?"+params.Encode(), &data.RefusalList)
-	data.Pager = c.pagerOf("/refusals", data.Filter, data.Cursor)
+	data.Pager = c.pagerOf("/refusals", filter, data.Cursor)
 	return err
 }
 
@@ -48,9 +114,15 @@ func (c *call) loadRefusals(data *refusalsData) error {
 // that the user may see.
 func (c *call) missingStream(agg *aggregate, id string, notFoundErr error) error {
 	data := &refusalsData{Filter: url.Values{"aggregate": {agg.Name}, "stream": {id}}, IsMissing: true}
-	if err := c.loadRefusals(data); err != nil || len(data.Items) == 0 {
-		return notFoundErr
+	err := c.loadRefusals(data, data.Filter)
+	data.Delay = c.delayOf(historyConsumer)
+	switch {
+	case err == nil && len(data.Items) > 0:
+		return c.render("refusals", page{Title: agg.Name + "/" + id, Active: "refusals", Data: data})
+	case data.Delay != nil:
+		return notFound("The history does not have this stream. The stream may exist nevertheless, because the " +
+			"history " + data.Delay.Condition + ".")
 	}
 
-	return c.render("refusals", page{Title: agg.Name + "/" + id, Active: "refusals", Data: data})
+	return notFoundErr
 }

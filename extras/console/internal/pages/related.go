@@ -34,13 +34,14 @@ type relatedData struct {
 	Causes   []*cause
 	Rejected []api.RelatedCommand
 	Count    int // the number of events and rejected commands on this page
+	Delay    *delay
 	Pager    pager
 }
 
 // related shows everything with one correlation ID, in all streams: commands, their events, and the commands that
 // reactors sent because of these events.
 func (c *call) related() error {
-	data := &relatedData{ID: c.r.URL.Query().Get("id")}
+	data := &relatedData{ID: c.r.URL.Query().Get("id"), Delay: c.delayOf(historyConsumer)}
 	query := c.pageQuery(url.Values{"correlation": {data.ID}, "limit": {"200"}})
 
 	var found struct {

@@ -5,6 +5,9 @@ import (
 	"html/template"
 	"sync"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // view is the template of a page, combined with the layout. It is safe for concurrent use.
@@ -63,6 +66,9 @@ func (r *renderer) funcs() template.FuncMap {
 			year, month, day := r.call.cfg.Now().In(r.call.zone.Location).Date()
 			return time.Date(year, month, day-days, 0, 0, 0, 0, time.UTC)
 		},
+
+		"ref":        func(address event.Address) streamRef { return r.call.refTo(address) },
+		"refusedRef": func(refusal api.Refusal) streamRef { return r.call.refToRefused(refusal) },
 
 		"note":     r.fields.note,
 		"errorsOf": r.fields.of,

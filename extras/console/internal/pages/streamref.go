@@ -1,10 +1,12 @@
 package pages
 
 import (
+	"cmp"
 	"net/url"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // streamRef names the target of a command or a job. A refused command can name anything, so not every target has a
@@ -47,14 +49,39 @@ func (c *call) refTo(address event.Address) streamRef {
 	return ref
 }
 
+// refToRefused returns the reference to the target of a refused command. It has no page if the command's key is
+// malformed, or names a tenant without proof.
+func (c *call) refToRefused(refusal api.Refusal) streamRef {
+	address := event.Address{Tenant: refusal.Tenant, Aggregate: refusal.Aggregate, Stream: event.StreamID(refusal.Stream)}
+	if ref := c.refTo(address); ref.Path != "" && refusal.ClaimedTenant == "" {
+		return ref
+	}
+
+	key := refusal.Stream
+	if tenant := cmp.Or(refusal.Tenant, refusal.ClaimedTenant); tenant != "" {
+		key = tenant + "/" + key
+	}
+
+	return streamRef{Name: refusal.Aggregate + ", with the key “" + key + "”"}
+}
+
 // splitStreamName splits a name such as "order/o-1" or "orders/o-1". The aggregate is nil for any other text.
 func (c *catalog) splitStreamName(text string) (_ *aggregate, id string) {
 	kind, id, _ := strings.Cut(text, "/")
+	if id == "" {
+		return nil, ""
+	}
+
+	return c.findByNameOrPlural(kind), id
+}
+
+// findByNameOrPlural returns the aggregate that a user has named, or nil.
+func (c *catalog) findByNameOrPlural(text string) *aggregate {
 	for i, agg := range c.Aggregates {
-		if id != "" && (kind == agg.Name || kind == agg.Plural) {
-			return &c.Aggregates[i], id
+		if strings.EqualFold(text, agg.Name) || strings.EqualFold(text, agg.Plural) {
+			return &c.Aggregates[i]
 		}
 	}
 
-	return nil, ""
+	return nil
 }

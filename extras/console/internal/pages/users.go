@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -31,25 +32,46 @@ type userList struct {
 // usersData is the data of the list of users.
 type usersData struct {
 	userList
-	Email string
-	Pager pager
+	Filter  url.Values
+	Pager   pager
+	Problem *problem
 }
 
-// users shows a page of users, or the user with a given email address.
+// users shows a page of the users that match a text, or of all users.
 func (c *call) users() error {
-	filter := c.filterOf("email")
-	data := &usersData{Email: filter.Get("email")}
-	query := filter
-	if data.Email == "" {
-		query = c.pageQuery(nil)
-	}
-
-	if err := c.get("/v1/users?"+query.Encode(), data); err != nil {
+	data := &usersData{Filter: c.filterOf("q")}
+	result := page{Title: "Users", Active: "users", Data: data}
+	err := c.get("/v1/users?"+userQuery(data.Filter.Get("q"), c.pageQuery(nil)).Encode(), &data.userList)
+	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
+		result.Status = data.Problem.Status
+	} else if err != nil {
 		return err
 	}
 
-	data.Pager = c.pagerOf("/users", filter, data.Cursor)
-	return c.render("users", page{Title: "Users", Active: "users", Data: data})
+	data.Pager = c.pagerOf("/users", data.Filter, data.Cursor)
+	return c.render("users", result)
+}
+
+var emailAddress = regexp.MustCompile(`^[^@\s]+@[^@\s]+\.[^@\s]+$`)
+
+// userQuery returns the API's parameters that search for a user's ID, name or address. paging selects the page.
+func userQuery(text string, paging url.Values) url.Values {
+	if emailAddress.MatchString(text) { // The API normalizes a whole address, and has an index for it.
+		return url.Values{"email": {text}}
+	}
+
+	if text != "" {
+		paging.Set("q", cmp.Or(userIDOf(text), text))
+	}
+
+	return paging
+}
+
+// findUsers returns the first users that match a text. If the API rejects the text, no user matches.
+func (c *call) findUsers(text string) (found userList, _ error) {
+	query := userQuery(text, url.Values{"limit": {"10"}})
+	err := c.get("/v1/users?"+query.Encode(), &found)
+	return found, ignoreRejection(err)
 }
 
 // userData is the data of a user's page.
@@ -88,7 +110,44 @@ func (c *call) userPage(rejection *problem) error {
 
 	title := cmp.Or(data.User.Name, data.User.ID)
 
-	return c.render("user", page{Title: title, Active: "users", Status: status, Data: data})
+	done := data.User.confirmation(c.r.URL.Query().Get("done"))
+	return c.render("user", page{Title: title, Active: "users", Status: status, Done: done, Data: data})
+}
+
+// confirmation returns the message that follows a lock or an unlock, as long as it is true.
+func (u *user) confirmation(action string) string {
+	switch {
+	case action == "lock" && u.Status == "locked":
+		return "The user is locked, and all their sessions have ended."
+	case action == "unlock" && u.Status != "locked":
+		return "The user can log in again."
+	}
+
+	return ""
+}
+
+// changedRoles returns the roles that a user has after the changes in a form. The form has the roles that its page
+// showed as "had", so it does not undo what another administrator has changed since.
+func (c *call) changedRoles(id string) ([]string, error) {
+	var current user
+	if err := c.get("/v1/users/"+url.PathEscape(id), &current); err != nil {
+		return nil, err
+	}
+
+	had, ticked := c.r.PostForm["had"], c.r.PostForm["role"]
+	roles := []string{}
+	for _, role := range slices.Concat(current.Roles, ticked) {
+		isWanted := slices.Contains(ticked, role)
+		isUntouched := isWanted == slices.Contains(had, role)
+		if isUntouched {
+			isWanted = current.Has(role)
+		}
+		if isWanted && !slices.Contains(roles, role) {
+			roles = append(roles, role)
+		}
+	}
+
+	return roles, nil
 }
 
 // administer performs an action on a user.
@@ -101,7 +160,12 @@ func (c *call) administer() error {
 		reason := strings.ToLower(strings.TrimSpace(c.r.PostForm.Get("reason")))
 		body = map[string]string{"reason": strings.ReplaceAll(reason, " ", "_")}
 	case "roles":
-		body = map[string][]string{"roles": append([]string{}, c.r.PostForm["role"]...)}
+		roles, err := c.changedRoles(id)
+		if err != nil {
+			return err
+		}
+
+		body = map[string][]string{"roles": roles}
 	case "unlock": // has no parameters
 	case "forget":
 		if c.r.PostForm.Get("confirm") != id {
@@ -123,6 +187,10 @@ func (c *call) administer() error {
 
 	if err != nil {
 		return err
+	}
+
+	if action == "forget" { // The user no longer has a page.
+		return c.redirect(Root + "/users?done=forget")
 	}
 
 	return c.redirect(Root + "/users/" + url.PathEscape(id) + "?done=" + action)

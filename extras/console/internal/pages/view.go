@@ -60,6 +60,7 @@ func parseViews() (views, error) {
 		"short":      func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
 		"person":     personLink,
 		"personText": personText,
+		"effect":     effectOf,
 		"nameRemark": nameRemark,
 		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
 		// status.
