@@ -66,6 +66,8 @@ type cell struct {
 	Number bool
 	// Status is true for the value of a field named "status".
 	Status bool
+	// Tree is set for an object or an array in the result of a query.
+	Tree []line
 }
 
 // With returns the address of the list with another value for one of its filters. An empty value removes the filter.

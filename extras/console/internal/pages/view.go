@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"crypto/rand"
 	"embed"
 	"errors"
 	"fmt"
@@ -34,9 +35,15 @@ type page struct {
 	Live int
 	// Done is a message that confirms the user's last action.
 	Done string
-	Data any
+	// IsPublic is true for a page that works without a login. Such a page shows Failure itself.
+	IsPublic bool
+	Data     any
 
 	Session *session
+	// Failure, AfterLogin and IsRestored are as in call.
+	Failure    *problem
+	AfterLogin string
+	IsRestored bool
 	// Providers are the names of the login providers. The booleans are true if those features are enabled.
 	Providers             []string
 	Accounts, Experiments bool
@@ -72,6 +79,7 @@ func parseViews() (views, error) {
 		"device": deviceName,
 		"brief":  briefReason,
 		"dict":   dict,
+		"random": rand.Text,
 		// The command line and the API's document have the same text.
 		"finishedCaveat": func() string { return jobs.FinishedCaveat },
 	}
@@ -191,7 +199,14 @@ func (c *call) render(view string, data page) error {
 	data.Experiments = !c.cfg.WithoutExperiments
 	data.Session = c.session
 	data.Product = c.cfg.Product
-	if c.session != nil && c.session.Access != "" {
+	data.Failure = c.failure
+	data.AfterLogin = c.afterLogin
+	data.IsRestored = c.isRestored
+	if c.failure != nil {
+		data.Status = c.failure.pageStatus()
+	}
+
+	if c.isLoggedIn() {
 		if c.r.Method == http.MethodGet {
 			data.ReloadUnlessZone = zoneOf(c.r).String()
 		}
@@ -237,10 +252,8 @@ var doneMessages = map[string]string{
 	"language": "The language of your emails has been changed.",
 	"address": "An email with a link is on its way to the new address. Your address changes once you have followed " +
 		"the link.",
-	"reset":   "Your password has been changed, and all your sessions have ended.",
-	"forgot":  "If there is an account for this address, a link has been emailed to it.",
-	"sent":    "The command was accepted. This is the result.",
-	"nothing": "The command was accepted, but there was nothing to do.",
+	"reset":  "Your password has been changed, and all your sessions have ended.",
+	"forgot": "If there is an account for this address, a link has been emailed to it.",
 
 	"forget-consumer": "The state of the removed consumer has been deleted.",
 }
@@ -258,13 +271,13 @@ func (c *call) fail(err error) {
 		}
 	}
 
-	status := shown.Status
-	if status >= http.StatusInternalServerError {
-		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console is unavailable
-	}
-
+	status := shown.pageStatus()
 	if err := c.render("problem", page{Title: shown.Title, Status: status, Data: shown}); err != nil {
 		c.cfg.Logger.Error("page failed", "error", err)
 		http.Error(c.w, shown.Title, status)
 	}
 }
+
+// pageStatus returns the status of a page that shows the problem. To a proxy, 502 to 504 would mean that the console is
+// unavailable.
+func (p *problem) pageStatus() int { return min(p.Status, http.StatusInternalServerError) }
