@@ -5,6 +5,9 @@ import (
 	"html/template"
 	"sync"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // view is the template of a page, combined with the layout. It is safe for concurrent use.
@@ -64,7 +67,9 @@ func (r *renderer) funcs() template.FuncMap {
 			return time.Date(year, month, day-days, 0, 0, 0, 0, time.UTC)
 		},
 
-		"offers": func() *offers { return r.call.offers() },
+		"offers":     func() *offers { return r.call.offers() },
+		"ref":        func(address event.Address) streamRef { return r.call.refTo(address) },
+		"refusedRef": func(refusal api.Refusal) streamRef { return r.call.refToRefused(refusal) },
 
 		"note":     r.fields.note,
 		"errorsOf": r.fields.of,
