@@ -10,7 +10,6 @@ package browser
 import (
 	"context"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -306,20 +305,16 @@ func TestDailyWork(t *testing.T) {
 	b.until(`document.querySelector("h1 .status").innerText === "paid" && !document.querySelector('a[href*="command=pay"]')`)
 
 	// The stream is new, so the page offers no earlier day.
-	if value[bool](b, `document.querySelector("[data-ago]") !== null`) {
+	if value[bool](b, `document.getElementById("ago-1") !== null`) {
 		t.Error("the page offers a day before the stream's first event")
 	}
 
-	// For an older stream, the server adds this link. One click shows yesterday's state, in the user's time zone.
+	// For an older stream, the server adds such a link. One click shows the state at the end of that day.
 	value[bool](b, `document.getElementById("asof").insertAdjacentHTML("afterbegin",
-		'<a id="yesterday" data-ago="1" data-here href="/console/streams/order/o-1">Yesterday</a>');
-		localize(document); document.getElementById("yesterday").click(); true`)
+		'<a id="ago-1" data-here href="/console/streams/order/o-1?at=2020-01-01">Yesterday</a>');
+		document.getElementById("ago-1").click(); true`)
 	b.do(chromedp.WaitVisible(chromedp.CSS("#back")))
 	b.until(`document.getElementById("main").innerText.includes("There were no events yet at this time.")`)
-	if at := value[string](b, "location.search"); !strings.Contains(at,
-		url.QueryEscape(time.Now().AddDate(0, 0, -1).Format("2006-01-02-07:00"))) {
-		t.Errorf("yesterday is %s", at)
-	}
 
 	// The home page shows the current activity, and reports when the server has stopped.
 	b.do(chromedp.Navigate(b.url+"/console/"), chromedp.WaitVisible(chromedp.CSS("#lane-order")))

@@ -52,6 +52,15 @@ func startProgram(t *testing.T, pkg string, flags ...string) *system {
 	program := filepath.Join(dir, filepath.Base(pkg))
 	build(t, pkg, dir)
 	s := &system{t: t, data: filepath.Join(dir, "data")}
+	t.Cleanup(s.stop)
+	s.run(program, flags...)
+	return s
+}
+
+// run starts the program on the system's data, and waits until it is ready.
+func (s *system) run(program string, flags ...string) {
+	t := s.t
+	t.Helper()
 	s.command = exec.Command(program, "dev", "--data", s.data, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0",
 		"--kafka", "127.0.0.1:0")
 	s.command.Args = append(s.command.Args, flags...)
@@ -65,7 +74,7 @@ func startProgram(t *testing.T, pkg string, flags ...string) *system {
 	if err := s.command.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(s.stop)
+
 	for text, b := "", make([]byte, 4096); !strings.Contains(text, "Ctrl-C stops"); {
 		n, err := out.Read(b)
 		if err != nil {
@@ -77,7 +86,7 @@ func startProgram(t *testing.T, pkg string, flags ...string) *system {
 
 	go func() { _, _ = io.Copy(io.Discard, out) }() // ends with the process
 	var file struct{ Server, Token string }
-	b, err := os.ReadFile(filepath.Join(dir, "data", "dev.json"))
+	b, err := os.ReadFile(filepath.Join(s.data, "dev.json"))
 	if err == nil {
 		err = json.Unmarshal(b, &file)
 	}
@@ -87,12 +96,11 @@ func startProgram(t *testing.T, pkg string, flags ...string) *system {
 
 	s.url = strings.Replace(file.Server, "127.0.0.1", "localhost", 1)
 	s.token = file.Token
-	return s
 }
 
 // stop ends the program. It can be called repeatedly.
 func (s *system) stop() {
-	if s.command.ProcessState == nil {
+	if s.command.Process != nil && s.command.ProcessState == nil {
 		_ = s.command.Process.Signal(syscall.SIGTERM)
 		_ = s.command.Wait() // its exit code does not matter here
 	}
@@ -101,12 +109,21 @@ func (s *system) stop() {
 // send sends a command, and waits until queries show its result.
 func (s *system) send(path, body string, want int) {
 	s.t.Helper()
-	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.url+"/v1/"+path, strings.NewReader(body))
+	s.request(http.MethodPost, path, body, s.token, want)
+}
+
+// request sends a request to a path below /v1/, and returns the body of the response. The token may be empty.
+func (s *system) request(method, path, body, token string, want int) string {
+	s.t.Helper()
+	r, err := http.NewRequestWithContext(s.t.Context(), method, s.url+"/v1/"+path, strings.NewReader(body))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 
-	r.Header.Set("Authorization", "Bearer "+s.token)
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("Cqrs-Wait-For", "sql, history")
 	resp, err := (&http.Client{Timeout: time.Minute}).Do(r)
@@ -118,6 +135,8 @@ func (s *system) send(path, body string, want int) {
 	if resp.StatusCode != want {
 		s.t.Fatalf("%s: %s\n%s", path, resp.Status, text)
 	}
+
+	return string(text)
 }
 
 // report compares the variants of orders, and returns the URL of the page.

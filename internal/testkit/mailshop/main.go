@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strings"
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
@@ -18,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/console"
 	"github.com/cqrsflow/cqrsflow/extras/embedded"
 	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
 func main() {
@@ -27,7 +30,14 @@ func main() {
 		On:      []subscriber.Handler{subscriber.On(new(mailer).confirm)},
 	}
 	parts := append(shop.Parts(), subscriber.Part(mails),
-		accounts.Part(), gateway.Part(), console.Part(), embedded.Part())
+		accounts.Part(), gateway.Part(), console.Part(), experiments.Part(), embedded.Part())
+
+	// A restart without these subscribers leaves consumers that were removed from the program.
+	for name := range strings.FieldsSeq(os.Getenv("MAILSHOP_SUBSCRIBERS")) {
+		mails.Name = name
+		parts = append(parts, subscriber.Part(mails))
+	}
+
 	cli.Main(parts...)
 }
 

@@ -18,7 +18,7 @@ func TestAReloadShowsTheSameRecoveryCodes(t *testing.T) {
 	key := valueOf(t, b.get("/console/account"), "once")
 
 	address := b.post("/console/account/codes", url.Values{"once": {key}}).to()
-	assert.Equal(t, key, lastRequest(t, b).header.Get("Idempotency-Key"))
+	assert.Equal(t, key, lastPost(t, b).header.Get("Idempotency-Key"))
 	expectPage(t, b.get(address), http.StatusOK, "AAAA-BBBB")
 	expectPage(t, b.get(address), http.StatusOK, "AAAA-BBBB")
 	expectPosts(t, b, "")

@@ -46,30 +46,6 @@ type customQuery struct {
 	ReturnsMap bool
 }
 
-// filter is a parameter that selects rows of a list.
-type filter struct {
-	Name, Description string
-	In                string // the location of the parameter in OpenAPI, such as "query"
-	Schema            *schema
-	// HasPartitionKey is true for the stream ID of a command in a keyed boundary.
-	HasPartitionKey bool `json:"x-partition-key"`
-}
-
-// Choices returns the possible values, or nil if the filter has no fixed set of values.
-func (f filter) Choices() []string {
-	if f.valueSchema().Type == "boolean" {
-		return []string{"true", "false"}
-	}
-
-	return f.valueSchema().Enum
-}
-
-// valueSchema returns the schema of a single value, even if the filter accepts several values.
-func (f filter) valueSchema() *schema {
-	s := cmp.Or(f.Schema, &schema{})
-	return cmp.Or(s.Items, s)
-}
-
 // command is a command that the API accepts.
 type command struct {
 	Name, Summary, About string

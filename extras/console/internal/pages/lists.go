@@ -157,7 +157,10 @@ func (c *call) list() error {
 		query.Set("facets", strings.Join(agg.Facets, ","))
 	}
 
-	err = c.get("/v1/"+agg.Plural+"?"+query.Encode(), &data.listResponse)
+	if err = agg.convertTimeFilters(query, c.zone); err == nil {
+		err = c.get("/v1/"+agg.Plural+"?"+query.Encode(), &data.listResponse)
+	}
+
 	result := page{Title: data.Title, Active: agg.Plural, Data: data}
 	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
 		result.Status, err = data.Problem.Status, nil

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,6 +34,14 @@ func valueOf(t *testing.T, p page, name string) string {
 	match := regexp.MustCompile(`name="` + regexp.QuoteMeta(name) + `"[^>]* value="([^"]*)"`).FindStringSubmatch(p.body)
 	require.NotNil(t, match, "want the input %s in this page:\n%s", name, p.body)
 	return html.UnescapeString(match[1])
+}
+
+// lastPost returns the last POST request to the API.
+func lastPost(t *testing.T, b *fixture) request {
+	t.Helper()
+	posts := slices.DeleteFunc(b.api.paths(), func(r request) bool { return r.method != http.MethodPost })
+	require.NotEmpty(t, posts)
+	return posts[len(posts)-1]
 }
 
 // expectError expects that a page has a message exactly once, beside an input.
@@ -162,7 +171,7 @@ func TestAFieldCanBeATimeOrHaveANameThatTheFormUses(t *testing.T) {
 
 	b.post("/console/send", commandForm("remind", ".key", "front door", "at", "2026-01-31T09:00:07"))
 
-	assert.JSONEq(t, `{"key":"front door","at":"2026-01-31T17:00:07Z"}`, lastRequest(t, b).body)
+	assert.JSONEq(t, `{"key":"front door","at":"2026-01-31T17:00:07Z"}`, lastPost(t, b).body)
 }
 
 func TestOnlyTheStateAfterACommandIsCalledItsResult(t *testing.T) {
