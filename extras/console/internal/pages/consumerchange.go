@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -67,14 +68,24 @@ func (c *call) cancelRebuild(name string) (int, error) {
 
 func (c *call) forgetConsumer(name string) error {
 	if c.r.PostForm.Get("confirm") != name {
-		return badRequest("To forget the consumer, type its name. Nothing was changed.")
+		return invalidField("confirm", "to forget the consumer, type its name")
 	}
 
-	if err := c.postToConsumer("forget", url.Values{"yes": {"true"}}, nil); err != nil {
+	if err := c.postToConsumer("forget", url.Values{"yes": {"true"}}, nil); ignoreNotFound(err) != nil {
 		return err
 	}
 
 	return c.redirect(Root + "/consumers?done=forget-consumer")
+}
+
+// ignoreNotFound returns nil if err says that something does not exist. A deletion that is sent twice has then
+// succeeded.
+func ignoreNotFound(err error) error {
+	if failure, ok := errors.AsType[*problem](err); ok && failure.Status == http.StatusNotFound {
+		return nil
+	}
+
+	return err
 }
 
 // confirmation returns the message that follows an action, given the parameters of the consumer's page. The page keeps

@@ -1,8 +1,8 @@
 package pages
 
 import (
-	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html/template"
 	"net/url"
@@ -100,15 +100,35 @@ type experimentData struct {
 	Delay *delay
 }
 
+// experimentCommand is a button that leads to the form of a command.
+type experimentCommand struct{ Name, Label string }
+
+// Commands returns the commands that the experiment's status allows.
+func (d *experimentData) Commands() []experimentCommand {
+	return map[string][]experimentCommand{
+		"defined": {{"start", "Start"}, {"define", "Replace the plan"}},
+		"running": {{"widen", "Widen"}, {"stop", "Stop"}},
+	}[d.Status]
+}
+
 // experiment shows an experiment's results, or its plan if it has not started.
 func (c *call) experiment() error {
 	id := c.r.PathValue("id")
 	data := &experimentData{Delay: c.delayOf(experimentsConsumer)}
-	if err := c.get("/v1/experiments/"+url.PathEscape(id)+"/results", &data.results); err != nil {
+	result := page{Title: experimentAggregate + "/" + id, Active: "experiments", Live: experimentRefresh, Data: data}
+	sent := c.confirmation()
+	if sent != nil {
+		result.Done = sent.text
+	}
+
+	err := c.get("/v1/experiments/"+url.PathEscape(id)+"/results", &data.results)
+	if failure, _ := errors.AsType[*problem](err); sent.isUnread(failure) {
+		return c.render("unread", result)
+	}
+	if err != nil {
 		return err
 	}
 
-	data.Experiment = cmp.Or(data.Experiment, id)
-	title := experimentAggregate + "/" + data.Experiment
-	return c.render("experiment", page{Title: title, Active: "experiments", Live: experimentRefresh, Data: data})
+	data.Experiment = id
+	return c.render("experiment", result)
 }

@@ -232,7 +232,7 @@ func TestRedo(t *testing.T) {
 	t.Run("a wrong time does not widen the selection", func(t *testing.T) {
 		b := newJobsFixture(t, "")
 		p := b.post("/console/jobs/plan-redo", url.Values{"streams": {"order/o-7"}, "before": {"noon"}})
-		expectPage(t, p, http.StatusBadRequest, "is not a time", ">order/o-7</textarea>")
+		expectPage(t, p, http.StatusBadRequest, "must be a time", ">order/o-7</textarea>")
 		expectPosts(t, b, "")
 	})
 }

@@ -334,7 +334,8 @@ func TestWhatBelongsTogether(t *testing.T) {
 		{"aggregate":"order","stream":"o-1","type":"order.v1.OrderPaid","sequence":2,"causationId":"c-1"}]}`
 	b.api.paths()
 	p := b.get("/console/related?id=a%26b")
-	if requests := b.api.paths(); len(requests) != 1 || requests[0].path != "/v1/events?correlation=a%26b&limit=200" {
+	if requests := b.api.paths(); len(requests) != 2 || requests[0].path != "/v1/pipeline" ||
+		requests[1].path != "/v1/events?correlation=a%26b&limit=200" {
 		t.Errorf("the API received %+v", requests)
 	}
 

@@ -45,7 +45,7 @@ func (c *call) redoPage() error {
 }
 
 func (c *call) planRedo(data *redoData) error {
-	selection, err := redoSelectionOf(data.Form)
+	selection, err := redoSelectionOf(data.Form, c.zone)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (c *call) planRedo(data *redoData) error {
 	return err
 }
 
-func redoSelectionOf(form url.Values) (jobs.RedoSelection, error) {
+func redoSelectionOf(form url.Values, in zone) (jobs.RedoSelection, error) {
 	selection := jobs.RedoSelection{
 		Consumer: strings.TrimSpace(form.Get("consumer")),
 		Streams:  strings.Fields(form.Get("streams")),
@@ -84,9 +84,16 @@ func redoSelectionOf(form url.Values) (jobs.RedoSelection, error) {
 	}
 	for name, limit := range map[string]*timetext.Time{"from": &selection.From, "before": &selection.Before} {
 		text := strings.TrimSpace(form.Get(name))
-		if text != "" && limit.UnmarshalText([]byte(text)) != nil {
-			return selection, badRequest("“" + text + "” is not a time such as 2026-01-31T09:00:00Z or 2026-01-31.")
+		if text == "" {
+			continue
 		}
+
+		at, err := in.start(text)
+		if err != nil {
+			return selection, invalidField(name, notATime)
+		}
+
+		*limit = timetext.Time(at)
 	}
 
 	return selection, nil

@@ -23,6 +23,10 @@ func resultAddress(agg *aggregate, id string, result *outcome) string {
 	}
 
 	query := url.Values{"version": {strconv.FormatInt(result.Version, 10)}, "done": {done}}
+	if agg.Name == experimentAggregate {
+		return Root + "/experiments/" + url.PathEscape(id) + "?" + query.Encode()
+	}
+
 	return Root + "/streams/" + agg.Name + "/" + url.PathEscape(id) + "?" + query.Encode()
 }
 

@@ -76,16 +76,13 @@ func (c *call) findUsers(text string) (found userList, _ error) {
 
 // userData is the data of a user's page.
 type userData struct {
-	User    user
-	Roles   []string
-	Problem *problem
+	User  user
+	Roles []string
 }
 
-func (c *call) user() error { return c.userPage(nil) }
-
-// userPage shows a user. rejection is the reason why the administrator's last action failed, or nil.
-func (c *call) userPage(rejection *problem) error {
-	data := &userData{Problem: rejection}
+// user shows a user.
+func (c *call) user() error {
+	data := &userData{}
 	// The list of users is requested only because its response contains the roles that can be assigned.
 	var all struct{ Roles []string }
 	if err := c.get("/v1/users?limit=1", &all); err != nil {
@@ -103,15 +100,9 @@ func (c *call) userPage(rejection *problem) error {
 		}
 	}
 
-	status := 0
-	if rejection != nil {
-		status = rejection.Status
-	}
-
 	title := cmp.Or(data.User.Name, data.User.ID)
-
 	done := data.User.confirmation(c.r.URL.Query().Get("done"))
-	return c.render("user", page{Title: title, Active: "users", Status: status, Done: done, Data: data})
+	return c.render("user", page{Title: title, Active: "users", Done: done, Data: data})
 }
 
 // confirmation returns the message that follows a lock or an unlock, as long as it is true.
@@ -169,10 +160,8 @@ func (c *call) administer() error {
 	case "unlock": // has no parameters
 	case "forget":
 		if c.r.PostForm.Get("confirm") != id {
-			return c.userPage(&problem{
-				Status: http.StatusUnprocessableEntity,
-				Title:  "Not forgotten",
-				Detail: "To forget this user, type the ID exactly as shown.",
+			return invalidFields(http.StatusUnprocessableEntity, []fieldError{
+				{Field: "confirm", Message: "to forget this user, type the ID exactly as shown"},
 			})
 		}
 	default:
@@ -180,17 +169,11 @@ func (c *call) administer() error {
 	}
 
 	_, err := c.requestAsUser(http.MethodPost, "/v1/users/"+url.PathEscape(id)+"/"+action, body, nil)
-	if rejection, ok := errors.AsType[*problem](err); ok &&
-		(rejection.Status == http.StatusUnprocessableEntity || rejection.Status == http.StatusConflict) {
-		return c.userPage(rejection)
+	if action == "forget" && ignoreNotFound(err) == nil { // The user no longer has a page.
+		return c.redirect(Root + "/users?done=forget")
 	}
-
 	if err != nil {
 		return err
-	}
-
-	if action == "forget" { // The user no longer has a page.
-		return c.redirect(Root + "/users?done=forget")
 	}
 
 	return c.redirect(Root + "/users/" + url.PathEscape(id) + "?done=" + action)

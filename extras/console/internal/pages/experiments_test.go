@@ -1,0 +1,41 @@
+package pages_test
+
+import (
+	"net/http"
+	"net/url"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestAnExperimentOffersWhatItsStatusAllows(t *testing.T) {
+	offered := func(role, status string) (commands []string) {
+		b := newPeopleFixture(t, role)
+		b.api.responses["/v1/experiments/ship/results"] = `{"status":"` + status + `"}`
+		p := b.get("/console/experiments/ship")
+		expectPage(t, p, http.StatusOK, "data-live=")
+		for _, match := range regexp.MustCompile(`command=(\w+)&amp;id=ship`).FindAllStringSubmatch(p.body, -1) {
+			commands = append(commands, match[1])
+		}
+
+		return commands
+	}
+
+	assert.Equal(t, []string{"start", "define"}, offered("admin", "defined"))
+	assert.Equal(t, []string{"widen", "stop"}, offered("admin", "running"))
+	assert.Empty(t, offered("admin", "stopped"))
+	assert.Empty(t, offered("auditor", "running"))
+}
+
+func TestACommandReturnsToItsExperiment(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	b.api.responses["/v1/experiments/ship/start"] = `{"outcome":"accepted","version":2,"events":[{}]}`
+	form := url.Values{"aggregate": {"experiment"}, "command": {"start"}, "id": {"ship"}, "back": {"yes"}}
+
+	next := b.post("/console/send", form).to()
+
+	assert.Equal(t, "/console/experiments/ship?done=sent&version=2", next)
+	expectPage(t, b.get(next), http.StatusOK, "The command was accepted.")
+}
