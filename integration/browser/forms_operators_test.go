@@ -126,7 +126,7 @@ var operatorCases = []formCase{
 			want:   "order/" + x.id,
 		})
 	}},
-	{form: "user.html {{$path}}/roles", run: func(x *trial) {
+	{form: "user.html #roles", run: func(x *trial) {
 		id := x.openUser()
 		x.submit(submission{values: []string{"[name=role][value=clerk]", "yes"}, button: `[action$="/roles"] button`, want: "The new roles apply"})
 		x.expectCount("users/"+id, `"clerk"`, 1)
