@@ -20,7 +20,7 @@ type formCase struct {
 }
 
 func formCases() []formCase {
-	return slices.Concat(commandCases, filterCases, operatorCases, accountCases)
+	return slices.Concat(commandCases, filterCases, operatorCases, experimentCases, accountCases)
 }
 
 // A form takes effect once and reports that, however it is submitted.

@@ -10,8 +10,11 @@ import (
 )
 
 func TestAnExperimentOffersWhatItsStatusAllows(t *testing.T) {
-	offered := func(role, status string) (commands []string) {
-		b := newPeopleFixture(t, role)
+	const all = `"define","start","widen","stop"`
+	offered := func(permitted, status string) (commands []string) {
+		b := newFixture(t)
+		b.login()
+		b.api.responses["/v1/principal/permissions"] = `{"commands":{"experiment":[` + permitted + `]}}`
 		b.api.responses["/v1/experiments/ship/results"] = `{"status":"` + status + `"}`
 		p := b.get("/console/experiments/ship")
 		expectPage(t, p, http.StatusOK, "data-live=")
@@ -22,10 +25,10 @@ func TestAnExperimentOffersWhatItsStatusAllows(t *testing.T) {
 		return commands
 	}
 
-	assert.Equal(t, []string{"start", "define"}, offered("admin", "defined"))
-	assert.Equal(t, []string{"widen", "stop"}, offered("admin", "running"))
-	assert.Empty(t, offered("admin", "stopped"))
-	assert.Empty(t, offered("auditor", "running"))
+	assert.Equal(t, []string{"start", "define"}, offered(all, "defined"))
+	assert.Equal(t, []string{"widen", "stop"}, offered(all, "running"))
+	assert.Empty(t, offered(all, "stopped"))
+	assert.Empty(t, offered("", "running"))
 }
 
 func TestACommandReturnsToItsExperiment(t *testing.T) {

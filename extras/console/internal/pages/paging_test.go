@@ -3,6 +3,7 @@ package pages_test
 import (
 	"fmt"
 	"html"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -86,4 +87,13 @@ func TestAListHasTheSameColumnsOnAllPages(t *testing.T) {
 	assert.Subset(t, strings.Fields(columns), []string{"status", "customer", "total", "placedAt", "updatedAt"})
 	assert.NotContains(t, columns, "lines")
 	assert.Equal(t, columns, columnsFor(`{"id":"o-2","status":"cancelled","cancelReason":"late"}`))
+}
+
+func TestTheRejectionsOfAStreamHaveAPreviousPage(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	b.stream("ring twice")
+	b.api.responses["/v1/orders/o-1/commands"] = `{"items":[{"offset":3}],"cursor":"c"}`
+	expectPage(t, b.get("/console/streams/order/o-1?refused=b&refused=a"), http.StatusOK,
+		`o-1?refused=a" id="later-refusals"`, `o-1?refused=c&amp;refused=b&amp;refused=a" id="refusals"`)
 }

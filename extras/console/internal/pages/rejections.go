@@ -61,6 +61,13 @@ func (c *call) loadRejections(path, cursor string) (rejectionPage, error) {
 	return merged, nil
 }
 
+// rejectionPager returns the pager of a stream's refused commands.
+func (c *call) rejectionPager(agg *aggregate, id string, shown rejectionPage) pager {
+	return newPager(c.r.URL.Query()["refused"], shown.Cursor, func(trail []string) string {
+		return pageAddress("/streams/"+agg.Name+"/"+url.PathEscape(id), url.Values{"refused": trail})
+	})
+}
+
 // lastDecided returns the last command that was rejected because of the stream's state, or nil.
 func (p rejectionPage) lastDecided() *streamRejection {
 	for i, item := range p.Items {

@@ -38,7 +38,7 @@ func TestLinksThatKeepTheFocus(t *testing.T) {
 	}
 
 	links := regexp.MustCompile(`<a [^>]*data-here[^>]*>`).FindAllString(string(source), -1)
-	if len(links) != 8 {
+	if len(links) != 9 {
 		t.Errorf("there are %d such links", len(links))
 	}
 

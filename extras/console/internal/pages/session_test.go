@@ -115,6 +115,7 @@ func TestTokensAreRefreshed(t *testing.T) {
 		t.Errorf("tokens for one page: %d times; the browser has %v", b.api.issued-1, b.cookies)
 	}
 
+	b.api.responses["/v1/experiments"] = `{"items":[]}`
 	b.api.responses["/v1/users"] = `{"items":[]}`
 	if p := b.get("/console/users"); p.status != 200 || len(b.api.paths()) != 1 {
 		t.Errorf("the new tokens are not used: %+v", p)

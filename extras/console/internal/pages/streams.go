@@ -83,8 +83,8 @@ type streamData struct {
 	Folded bool   // parts of the state are left out
 	// Stale is the reason why later events may be missing, as in the header Cqrs-Stale.
 	Stale string
-	// RejectedCursor is the cursor of the next page of rejected commands, which are older than the listed commands.
-	RejectedCursor string
+	// RejectedPager leads to the earlier and later pages of rejected commands.
+	RejectedPager pager
 	// Previews are the outcomes that the aggregate's commands would have now.
 	Previews previews
 	Work     streamWork
@@ -272,7 +272,7 @@ func (c *call) stream() error {
 		return err
 	}
 
-	data.RejectedCursor = rejections.Cursor
+	data.RejectedPager = c.rejectionPager(agg, id, rejections)
 	if c.r.URL.Query().Get("refused") == "" {
 		data.Now.Rejected = rejections.lastDecided()
 	}
