@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // Links and codes work only once, and recovery codes are returned only once. A client that repeats a successful request,
@@ -64,7 +64,7 @@ func (s *Service) withoutRepetitions(next http.Handler) http.Handler {
 
 		response, err := s.claimRequest(ctx, keys)
 		if err != nil {
-			traceID := httpserver.TraceOf(r.Header).TraceID
+			traceID := api.TraceOf(r.Header).TraceID
 			s.cfg.Logger.Warn("cannot check whether a request is a repetition", "traceId", traceID, "error", err)
 			problemOf(err).Write(w, r, traceID)
 			return
@@ -134,7 +134,7 @@ func (s *Service) claimRequest(ctx context.Context, keys requestKeys) (*savedRes
 // handleClaimed handles a request, and saves its response if it has succeeded. A browser disconnects from the first
 // request of a double click, so that does not interrupt the work.
 func (s *Service) handleClaimed(next http.Handler, r *http.Request, keys requestKeys) *savedResponse {
-	var buffer httpserver.ResponseBuffer
+	var buffer api.ResponseBuffer
 	next.ServeHTTP(&buffer, r)
 	response := &savedResponse{Status: max(buffer.Status, http.StatusOK), Header: buffer.Header(), Body: buffer.Body.Bytes()}
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // invalidField returns the problem of a form with one invalid input. The page shows the message beside that input.
@@ -32,7 +32,7 @@ func (f *fieldErrors) note(failure *problem) *problem {
 
 	// The API cannot know that the console has generated the idempotency key. A page that does repeat a request says so.
 	note := *failure
-	note.Detail = strings.TrimSuffix(note.Detail, httpserver.EarlierAttemptsWarning)
+	note.Detail = strings.TrimSuffix(note.Detail, api.EarlierAttemptsWarning)
 	if len(failure.Errors) == 0 {
 		return &note
 	}
