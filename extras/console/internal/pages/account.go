@@ -6,6 +6,9 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // profile is the logged-in user, as the API returns it.
@@ -116,8 +119,8 @@ func (c *call) requestAccountChange(action string, shown *secrets) error {
 	case "password":
 		passwords := map[string]string{"current": form.Get("current"), "new": form.Get("new")}
 		err := send(http.MethodPost, "/v1/auth/password", passwords, nil)
-		if p, ok := errors.AsType[*problem](err); ok && p.Code == "invalid_credentials" {
-			p.Errors = []fieldError{{Field: "current", Message: "is not your password"}}
+		if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == "invalid_credentials" {
+			p.Errors = []event.FieldError{{Field: "current", Message: "is not your password"}}
 		}
 
 		return err

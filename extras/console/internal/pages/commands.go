@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"net/url"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // outcome shows a command and its outcome.
@@ -57,7 +59,7 @@ type outcome struct {
 	// These fields are set if the command was refused.
 	Code, Title, Detail string
 	Status              int
-	Errors              []fieldError
+	Errors              []event.FieldError
 	// Replayed is true if the command was a duplicate, and the API repeated its first response. Uncompared is true if
 	// only its ID has shown that, which Detail then explains.
 	Replayed, Uncompared bool

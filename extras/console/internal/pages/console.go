@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/access/token"
 	"github.com/cqrsflow/cqrsflow/internal/base/httppool"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // Root is the path prefix of all pages, except for the targets of links in emails (see Links).
@@ -173,7 +174,7 @@ type call struct {
 	// isRestored is true if typed comes from a draft.
 	isRestored bool
 	// failure is the reason why the submitted form has failed, if formOf shows its page again.
-	failure *problem
+	failure *api.Problem
 	// afterLogin is set if the submitted form needs a new login. It is the address that shows the form again.
 	afterLogin string
 	// session is the user's session, or nil if no user is logged in. sessionChanged is true if the session cookie must
@@ -231,7 +232,7 @@ func requireLogin(handle func(*call) error) func(*call) error {
 		case isForm:
 			return c.notSent()
 		case c.hasOnlyCustomLogin():
-			return &problem{
+			return &api.Problem{
 				Status: http.StatusUnauthorized,
 				Code:   "unauthenticated",
 				Title:  "Not logged in",

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -81,7 +82,7 @@ func (c *call) forgetConsumer(name string) error {
 // ignoreNotFound returns nil if err says that something does not exist. A deletion that is sent twice has then
 // succeeded.
 func ignoreNotFound(err error) error {
-	if failure, ok := errors.AsType[*problem](err); ok && failure.Status == http.StatusNotFound {
+	if failure, ok := errors.AsType[*api.Problem](err); ok && failure.Status == http.StatusNotFound {
 		return nil
 	}
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/svgchart"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 const (
@@ -122,7 +123,7 @@ func (c *call) experiment() error {
 	}
 
 	err := c.get("/v1/experiments/"+url.PathEscape(id)+"/results", &data.results)
-	if failure, _ := errors.AsType[*problem](err); sent.isUnread(failure) {
+	if failure, _ := errors.AsType[*api.Problem](err); sent.isUnread(failure) {
 		return c.render("unread", result)
 	}
 	if err != nil {

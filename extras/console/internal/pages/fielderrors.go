@@ -5,27 +5,28 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // invalidField returns the problem of a form with one invalid input. The page shows the message beside that input.
-func invalidField(name, message string) *problem {
-	return invalidFields(http.StatusBadRequest, []fieldError{{Field: name, Message: message}})
+func invalidField(name, message string) *api.Problem {
+	return invalidFields(http.StatusBadRequest, []event.FieldError{{Field: name, Message: message}})
 }
 
-func invalidFields(status int, errs []fieldError) *problem {
-	return &problem{Status: status, Code: "invalid_request", Title: "Not sent", Errors: errs}
+func invalidFields(status int, errs []event.FieldError) *api.Problem {
+	return &api.Problem{Status: status, Code: "invalid_request", Title: "Not sent", Errors: errs}
 }
 
 // fieldErrors shows each error of a problem once: beside its input, or else in the note above the form. That note
 // precedes the inputs, so a page with errors is rendered twice, and the first pass only finds out which inputs exist.
 type fieldErrors struct {
-	errors []fieldError
+	errors []event.FieldError
 	inputs map[string]bool
 }
 
 // note returns the part of a problem that is shown above the form.
-func (f *fieldErrors) note(failure *problem) *problem {
+func (f *fieldErrors) note(failure *api.Problem) *api.Problem {
 	if failure == nil {
 		return nil
 	}
@@ -38,10 +39,10 @@ func (f *fieldErrors) note(failure *problem) *problem {
 	}
 
 	f.errors = failure.Errors
-	note.Errors = slices.DeleteFunc(slices.Clone(f.errors), func(e fieldError) bool { return f.inputs[e.Field] })
+	note.Errors = slices.DeleteFunc(slices.Clone(f.errors), func(e event.FieldError) bool { return f.inputs[e.Field] })
 
 	// Only the message of a rejection says more than the errors do.
-	isRepeated := slices.ContainsFunc(f.errors, func(e fieldError) bool {
+	isRepeated := slices.ContainsFunc(f.errors, func(e event.FieldError) bool {
 		return strings.Contains(note.Detail, e.Message)
 	})
 	if note.Outcome == "rejected" && !isRepeated {

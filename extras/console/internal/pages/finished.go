@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/url"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -13,7 +14,7 @@ type finishedData struct {
 	// Filter contains the page's filters that are not empty.
 	Filter  url.Values
 	Pager   pager
-	Problem *problem
+	Problem *api.Problem
 }
 
 // Link returns the address of a page with the same filter. pairs are the names and values of further parameters.

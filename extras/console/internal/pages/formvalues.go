@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // userInput is the text that the user typed into a field. It may be invalid.
@@ -103,8 +105,8 @@ func withoutEmptyItems(input any) any {
 }
 
 // toJSON converts the result of withoutEmptyItems to JSON values. It reads times in a zone.
-func (c *catalog) toJSON(valueSchema *schema, input any, path string, in zone) (any, []fieldError) {
-	var invalid []fieldError
+func (c *catalog) toJSON(valueSchema *schema, input any, path string, in zone) (any, []event.FieldError) {
+	var invalid []event.FieldError
 	convert := func(ref *schema, input any, path string) any {
 		value, errs := c.toJSON(c.resolve(ref), input, path, in)
 		invalid = append(invalid, errs...)
@@ -115,7 +117,7 @@ func (c *catalog) toJSON(valueSchema *schema, input any, path string, in zone) (
 	case userInput:
 		value, message := valueSchema.parse(string(input), in)
 		if message != "" {
-			return nil, []fieldError{{Field: inputName(path), Message: message}}
+			return nil, []event.FieldError{{Field: inputName(path), Message: message}}
 		}
 
 		return value, nil

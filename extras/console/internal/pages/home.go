@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -82,7 +83,7 @@ type homeData struct {
 	Lanes    []lane
 	Inbounds []*consumer
 	Concerns []concern
-	Problem  *problem
+	Problem  *api.Problem
 	Summary  historySummary
 	// Delay is that of the history, from which the summary comes.
 	Delay *delay
@@ -119,7 +120,7 @@ func (d *homeData) loadPipeline(c *call) error {
 
 	var status pipeline
 	err := c.get("/v1/pipeline", &status)
-	failure, isProblem := errors.AsType[*problem](err)
+	failure, isProblem := errors.AsType[*api.Problem](err)
 	switch {
 	case err == nil:
 		d.addLanes(&status)

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -67,7 +68,7 @@ type jobChangeResult struct {
 	Verb string
 	// Form lets the operator repeat the same plan after a Problem. A new plan of a redo would repeat its events twice.
 	Form    url.Values
-	Problem *problem
+	Problem *api.Problem
 }
 
 // confirmJobChange carries out the plan of a retry, a drop or a redo.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -19,7 +20,7 @@ type jobsData struct {
 	// Filter contains the page's filters that are not empty.
 	Filter  url.Values
 	Pager   pager
-	Problem *problem
+	Problem *api.Problem
 }
 
 // States returns the choices of the filter by state.

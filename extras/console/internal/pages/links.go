@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // Links is the path prefix of the targets of links in emails. The "identity" role prepends its public URL.
@@ -84,7 +86,7 @@ func (c *call) followLink() error {
 		_, err = c.requestAsUser(http.MethodPost, target.api, body, nil, c.once()...)
 	}
 
-	switch rejection, isProblem := errors.AsType[*problem](err); {
+	switch rejection, isProblem := errors.AsType[*api.Problem](err); {
 	case err == nil:
 		return c.redirect(Links + "/" + name + "?done=" + name)
 	case isProblem && strings.HasPrefix(rejection.Code, "token_"):
@@ -92,7 +94,7 @@ func (c *call) followLink() error {
 	case errors.Is(err, errSessionEnded):
 		c.session, c.sessionChanged = nil, true
 		c.afterLogin, _ = c.saveDraft()
-		return &problem{
+		return &api.Problem{
 			Status: http.StatusUnauthorized,
 			Code:   "unauthenticated",
 			Title:  "Not sent",

@@ -17,7 +17,7 @@ import (
 type listData struct {
 	Title     string
 	Aggregate *aggregate
-	Problem   *problem // set if the value of a filter is invalid
+	Problem   *api.Problem // set if the value of a filter is invalid
 	table
 	Values url.Values // the values of the filters
 	Pager  pager

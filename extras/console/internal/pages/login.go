@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"path"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // loginData is the data of the login pages.
@@ -123,7 +125,7 @@ func (c *call) submitCode() error {
 		"challenge": c.session.Challenge,
 		"code":      c.r.PostFormValue("code"),
 	}, &issued, c.once()...)
-	if p, ok := errors.AsType[*problem](err); ok && p.Code == "challenge_invalid" {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == "challenge_invalid" {
 		return c.restartLogin("late")
 	}
 	if err != nil {

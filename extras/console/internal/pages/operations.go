@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -18,7 +19,7 @@ type operationsData struct {
 	// Filter contains the page's filters that are not empty.
 	Filter  url.Values
 	Pager   pager
-	Problem *problem
+	Problem *api.Problem
 }
 
 // operations shows what operators have asked for, the latest first.

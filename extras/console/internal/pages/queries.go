@@ -9,12 +9,14 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // queryData is the data of the page of a custom query.
 type queryData struct {
 	customQuery
-	Problem *problem // set if the value of a parameter is invalid
+	Problem *api.Problem // set if the value of a parameter is invalid
 	Values  url.Values
 	Results []*queryResult
 	// IsInOtherZone is true if the user's other pages are not in UTC, as this page is.

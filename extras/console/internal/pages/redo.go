@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -19,7 +20,7 @@ type redoData struct {
 	// Plan is the JSON of the jobs.RedoRequest. It is empty if there are no events, or too many for one request. The
 	// page offers no part of a plan, because the next plan would select the same events again.
 	Plan    string
-	Problem *problem
+	Problem *api.Problem
 }
 
 // Skipped returns as many of the skipped events as fit on a page.

@@ -16,7 +16,7 @@ type refusalsData struct {
 	// Filter contains the page's parameters that are not empty.
 	Filter  url.Values
 	Pager   pager
-	Problem *problem
+	Problem *api.Problem
 	Delay   *delay
 	// Senders are the users whose name or address is the filter's sender. If there is only one, the page has that
 	// user's commands.

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // The values of the parameter "done" of a stream's page, which say what the user's command has done.
@@ -68,7 +70,7 @@ func (f *confirmation) above(shown int64) string {
 }
 
 // isUnread reports whether a stream cannot be found although the page confirms a command.
-func (f *confirmation) isUnread(failure *problem) bool {
+func (f *confirmation) isUnread(failure *api.Problem) bool {
 	return f != nil && failure != nil && failure.Status == http.StatusNotFound
 }
 

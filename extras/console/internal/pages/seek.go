@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -14,7 +15,7 @@ type seekData struct {
 	All      bool
 	// Plan is nil before the form is sent, and if there is a Problem.
 	Plan    *operator.SeekPlan
-	Problem *problem
+	Problem *api.Problem
 }
 
 // seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the

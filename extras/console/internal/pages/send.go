@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
@@ -38,7 +39,7 @@ type sendData struct {
 	Key       string // the command's ID, so that a form that is sent twice takes effect once
 	Expected  string // the version that the stream must have, or empty for any version
 	Fields    []field
-	Problem   *problem
+	Problem   *api.Problem
 	Outcome   *outcome
 	// Back is true if the user returns to the stream's page after an accepted command.
 	Back bool
@@ -56,7 +57,7 @@ func (c *call) sendPage() error {
 	}
 
 	if !c.offers().Command(data.Aggregate.Name, data.Command.Name) {
-		return &problem{
+		return &api.Problem{
 			Status: http.StatusForbidden,
 			Code:   "permission_denied",
 			Title:  "Permission denied",
@@ -144,7 +145,7 @@ func (c *call) send() error {
 	}
 
 	result, err := c.deliver(data, body)
-	if failure, ok := errors.AsType[*problem](err); ok {
+	if failure, ok := errors.AsType[*api.Problem](err); ok {
 		data.setProblem(failure)
 		return c.renderSend(data)
 	}
@@ -163,27 +164,27 @@ func (c *call) send() error {
 }
 
 // checkStream returns the errors of the inputs that select the stream.
-func (d *sendData) checkStream() (invalid []fieldError) {
+func (d *sendData) checkStream() (invalid []event.FieldError) {
 	if event.CheckStreamID(d.ID) != nil {
-		invalid = append(invalid, fieldError{Field: "id", Message: "must have 1 to 128 of the characters A-Z a-z 0-9 . _ : -"})
+		invalid = append(invalid, event.FieldError{Field: "id", Message: "must have 1 to 128 of the characters A-Z a-z 0-9 . _ : -"})
 	}
 
 	if _, err := strconv.ParseUint(d.Expected, 10, 63); d.Expected != "" && err != nil {
-		invalid = append(invalid, fieldError{Field: "expected", Message: "must be a whole number from 0"})
+		invalid = append(invalid, event.FieldError{Field: "expected", Message: "must be a whole number from 0"})
 	}
 
 	return invalid
 }
 
 // setProblem prepares the form for another attempt after a command has failed.
-func (d *sendData) setProblem(failure *problem) {
+func (d *sendData) setProblem(failure *api.Problem) {
 	d.Problem = failure
 	failure.State = d.Aggregate.stateWithZeros(failure.State)
 	placeErrors(failure, d.Fields)
 	switch {
 	case failure.Code == wire.CodeCommandIDReused:
 		d.Key, d.IsRetry = newKey(), false
-		d.Problem = &problem{
+		d.Problem = &api.Problem{
 			Status: failure.Status,
 			Title:  "Not sent",
 			Detail: "This form has already been accepted with other values. Press Send again to send these values " +
@@ -194,13 +195,22 @@ func (d *sendData) setProblem(failure *problem) {
 	}
 }
 
+// RejectedLines returns the state in which the command was rejected.
+func (d *sendData) RejectedLines() []line {
+	if d.Problem == nil {
+		return nil
+	}
+
+	return plainLines(parseTree(d.Problem.State).without("id", "version"))
+}
+
 // ResultAddress returns the address of the stream's page after an accepted command.
 func (d *sendData) ResultAddress() string { return resultAddress(d.Aggregate, d.ID, d.Outcome) }
 
 func (c *call) renderSend(data *sendData) error {
 	result := page{Title: data.Command.Summary, Active: data.Aggregate.Plural, Data: data}
 	if data.Problem != nil {
-		result.Status = data.Problem.pageStatus()
+		result.Status = pageStatus(data.Problem)
 	}
 
 	return c.render("send", result)

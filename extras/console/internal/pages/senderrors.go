@@ -4,6 +4,9 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // undecodable matches the API's detail for a value that does not fit the type of its field. The groups are the field's
@@ -23,15 +26,15 @@ var typeMessages = []struct{ text, message string }{
 }
 
 // placeErrors assigns the errors of a command's problem to the inputs of its form.
-func placeErrors(failure *problem, fields []field) {
+func placeErrors(failure *api.Problem, fields []field) {
 	if match := undecodable.FindStringSubmatch(failure.Detail); match != nil {
-		failure.Errors = []fieldError{{Field: match[1], Message: typeMessage(match[2])}}
+		failure.Errors = []event.FieldError{{Field: match[1], Message: typeMessage(match[2])}}
 	}
 
 	names := map[string]string{}
 	addNames(names, fields)
 	for i, e := range failure.Errors {
-		failure.Errors[i] = fieldError{Field: inputOf(e.Field, names), Message: renumber(e.Message, names)}
+		failure.Errors[i] = event.FieldError{Field: inputOf(e.Field, names), Message: renumber(e.Message, names)}
 	}
 
 	failure.Detail = renumber(failure.Detail, names)

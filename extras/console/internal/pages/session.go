@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // sessionCookie holds the encrypted session. The cookie lasts until the browser is closed. The API decides how long the
@@ -257,7 +258,7 @@ func (c *call) refresh() error {
 	_, err := c.request(http.MethodPost, "/v1/auth/refresh", map[string]string{
 		"refreshToken": c.session.Refresh,
 	}, &issued)
-	if p, ok := errors.AsType[*problem](err); ok && p.Status == http.StatusUnauthorized {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status == http.StatusUnauthorized {
 		return errSessionEnded
 	}
 	if err != nil {

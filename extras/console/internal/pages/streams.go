@@ -30,7 +30,7 @@ type streamEvent struct {
 	Transaction              *struct{ Type, Aggregate, Stream string }
 	Position                 string
 	Data                     json.RawMessage
-	Problem                  *problem
+	Problem                  *api.Problem
 }
 
 // Correlation returns the ID that related events have in common: their correlation ID, or the ID of the first command
@@ -207,7 +207,7 @@ func (c *call) stream() error {
 	data := &streamData{Aggregate: agg, ID: id}
 	var latest stateAt
 	header, err := c.requestAsUser(http.MethodGet, path+"/state", nil, &latest)
-	rejection, isProblem := errors.AsType[*problem](err)
+	rejection, isProblem := errors.AsType[*api.Problem](err)
 	historyDenied := isProblem && rejection.Status == http.StatusForbidden
 	if historyDenied && agg.HasStateEndpoint {
 		c.rememberNoHistory(agg.Name)
@@ -357,7 +357,7 @@ func (d *streamData) setLines(known *catalog, before, chosen stateAt, showAll bo
 // ignoreRejection returns nil if err is a problem with a status below 500. It is for requests whose result is optional
 // for a page.
 func ignoreRejection(err error) error {
-	if p, ok := errors.AsType[*problem](err); ok && p.Status < http.StatusInternalServerError {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status < http.StatusInternalServerError {
 		return nil
 	}
 
@@ -458,7 +458,7 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 		return err
 	}
 	err := c.concurrently(loadState, loadPreviews)
-	if failure, _ := errors.AsType[*problem](err); c.confirmation().isUnread(failure) {
+	if failure, _ := errors.AsType[*api.Problem](err); c.confirmation().isUnread(failure) {
 		return c.renderUnread(agg, id)
 	}
 	if err != nil {
@@ -503,7 +503,7 @@ func (c *call) selectedState(data *streamData, path string, latest stateAt) (sta
 
 		var state stateAt
 		err = c.get(path+"/state?"+url.Values{timeParam: {at.Format(time.RFC3339Nano)}}.Encode(), &state)
-		if p, ok := errors.AsType[*problem](err); ok && p.Code == "not_yet" {
+		if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == "not_yet" {
 			data.Note = "There were no events yet at this time."
 			return stateAt{}, nil
 		}

@@ -5,6 +5,8 @@ import (
 	"net/http"
 
 	"github.com/google/uuid"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // withForm parses the request's form before it calls the handler. A page that the handler renders keeps what the user
@@ -23,7 +25,7 @@ func withForm(handle func(*call) error) func(*call) error {
 	}
 }
 
-func unreadableForm() *problem { return badRequest("The form could not be read.") }
+func unreadableForm() *api.Problem { return badRequest("The form could not be read.") }
 
 // formOf is like withForm, for a form on another page. If the action fails, it shows that page again, with the problem
 // and with what the user has typed.

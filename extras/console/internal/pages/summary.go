@@ -20,7 +20,7 @@ type historySummary struct {
 // load requests the summary. A problem of the API is not an error, because the rest of the page helps to solve it.
 func (s *historySummary) load(c *call) error {
 	err := c.getOptional("/v1/events/summary", &s.EventSummary)
-	failure, isProblem := errors.AsType[*problem](err)
+	failure, isProblem := errors.AsType[*api.Problem](err)
 	if !isProblem {
 		slices.SortStableFunc(s.Totals, byMostEvents)
 		return err

@@ -26,34 +26,12 @@ const deviceCookie = "__Host-cqrsflow-device"
 // maxResponse is the maximum number of bytes that are read from a response.
 const maxResponse = 16 << 20
 
-// problem is an error of the API (RFC 9457), or of the console itself.
-type problem struct {
-	Status  int
-	Code    string
-	Title   string
-	Detail  string
-	TraceID string
-	Errors  []fieldError
-	// These are set if a command was refused.
-	CommandID string
-	Outcome   string
-	Version   *int64
-	State     json.RawMessage
+func notFound(detail string) *api.Problem {
+	return &api.Problem{Status: http.StatusNotFound, Code: "not_found", Title: "Not found", Detail: detail}
 }
 
-type fieldError struct{ Field, Message string }
-
-func (p *problem) Error() string { return p.Code + ": " + p.Detail }
-
-// Lines returns the state in which the command was rejected.
-func (p *problem) Lines() []line { return plainLines(parseTree(p.State).without("id", "version")) }
-
-func notFound(detail string) *problem {
-	return &problem{Status: http.StatusNotFound, Code: "not_found", Title: "Not found", Detail: detail}
-}
-
-func badRequest(detail string) *problem {
-	return &problem{Status: http.StatusBadRequest, Code: "malformed_request", Title: "Invalid request", Detail: detail}
+func badRequest(detail string) *api.Problem {
+	return &api.Problem{Status: http.StatusBadRequest, Code: "malformed_request", Title: "Invalid request", Detail: detail}
 }
 
 // get sends a GET request as the logged-in user.
@@ -90,7 +68,7 @@ func (c *call) requestAsUser(method, path string, in, out any, header ...string)
 	for {
 		authorized := append(slices.Clone(header), "Authorization", "Bearer "+c.session.Access)
 		responseHeader, err := c.request(method, path, in, out, authorized...)
-		var rejection *problem
+		var rejection *api.Problem
 		switch {
 		case !errors.As(err, &rejection) || rejection.Code != "unauthenticated":
 			return responseHeader, err
@@ -107,7 +85,7 @@ func (c *call) requestAsUser(method, path string, in, out any, header ...string)
 }
 
 // request sends a request to the API and decodes the response into out. A *[]byte receives the body unchanged. If the
-// API returns a problem or does not respond, the error is a *problem.
+// API returns a problem or does not respond, the error is a *api.Problem.
 func (c *call) request(method, path string, in, out any, header ...string) (http.Header, error) {
 	var body io.Reader
 	if in != nil {
@@ -158,7 +136,7 @@ func (c *call) request(method, path string, in, out any, header ...string) (http
 
 // unavailable returns the problem for a missing response. It logs a warning unless the browser has canceled the
 // request, which happens often while the user moves the version slider.
-func (c *call) unavailable(r *http.Request, err error) *problem {
+func (c *call) unavailable(r *http.Request, err error) *api.Problem {
 	if requestErr, ok := errors.AsType[*url.Error](err); ok {
 		err = requestErr.Err // The URL contains search words and filter values, which may be personal data.
 	}
@@ -168,7 +146,7 @@ func (c *call) unavailable(r *http.Request, err error) *problem {
 			"method", r.Method, "path", r.URL.Path, "error", err)
 	}
 
-	return &problem{
+	return &api.Problem{
 		Status: http.StatusBadGateway,
 		Code:   "unavailable",
 		Title:  "No response",
@@ -176,10 +154,10 @@ func (c *call) unavailable(r *http.Request, err error) *problem {
 	}
 }
 
-// decode stores the body of a successful response in out. For any other response, it returns a *problem.
+// decode stores the body of a successful response in out. For any other response, it returns a *api.Problem.
 func decode(resp *http.Response, text []byte, out any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		failure := &problem{
+		failure := &api.Problem{
 			Title:  "No response",
 			Detail: "The API returned an unexpected response.",
 			Code:   "bad_answer",

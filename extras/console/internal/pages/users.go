@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // user is a user as administrators see it.
@@ -34,7 +37,7 @@ type usersData struct {
 	userList
 	Filter  url.Values
 	Pager   pager
-	Problem *problem
+	Problem *api.Problem
 }
 
 // users shows a page of the users that match a text, or of all users.
@@ -160,7 +163,7 @@ func (c *call) administer() error {
 	case "unlock": // has no parameters
 	case "forget":
 		if c.r.PostForm.Get("confirm") != id {
-			return invalidFields(http.StatusUnprocessableEntity, []fieldError{
+			return invalidFields(http.StatusUnprocessableEntity, []event.FieldError{
 				{Field: "confirm", Message: "to forget this user, type the ID exactly as shown"},
 			})
 		}

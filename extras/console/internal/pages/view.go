@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
@@ -41,7 +42,7 @@ type page struct {
 
 	Session *session
 	// Failure, AfterLogin and IsRestored are as in call.
-	Failure    *problem
+	Failure    *api.Problem
 	AfterLogin string
 	IsRestored bool
 	// Providers are the names of the login providers. The booleans are true if those features are enabled.
@@ -203,7 +204,7 @@ func (c *call) render(view string, data page) error {
 	data.AfterLogin = c.afterLogin
 	data.IsRestored = c.isRestored
 	if c.failure != nil {
-		data.Status = c.failure.pageStatus()
+		data.Status = pageStatus(c.failure)
 	}
 
 	if c.isLoggedIn() {
@@ -262,10 +263,10 @@ var doneMessages = map[string]string{
 
 // fail renders an error page. It shows problems of the API; other errors are only logged.
 func (c *call) fail(err error) {
-	var shown *problem
+	var shown *api.Problem
 	if !errors.As(err, &shown) {
 		c.cfg.Logger.Error("page failed", "method", c.r.Method, "path", c.r.URL.Path, "error", err)
-		shown = &problem{
+		shown = &api.Problem{
 			Status: http.StatusInternalServerError,
 			Code:   "internal",
 			Title:  "Something went wrong",
@@ -273,7 +274,7 @@ func (c *call) fail(err error) {
 		}
 	}
 
-	status := shown.pageStatus()
+	status := pageStatus(shown)
 	if err := c.render("problem", page{Title: shown.Title, Status: status, Data: shown}); err != nil {
 		c.cfg.Logger.Error("page failed", "error", err)
 		http.Error(c.w, shown.Title, status)
@@ -282,4 +283,4 @@ func (c *call) fail(err error) {
 
 // pageStatus returns the status of a page that shows the problem. To a proxy, 502 to 504 would mean that the console is
 // unavailable.
-func (p *problem) pageStatus() int { return min(p.Status, http.StatusInternalServerError) }
+func pageStatus(p *api.Problem) int { return min(p.Status, http.StatusInternalServerError) }
