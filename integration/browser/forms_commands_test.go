@@ -2,7 +2,9 @@ package browser
 
 import (
 	"crypto/rand"
+	"os"
 	"strings"
+	"testing"
 )
 
 const sendButton = "main p button.main"
@@ -51,8 +53,11 @@ var commandCases = []formCase{
 			x.press("[name=more]")
 		}
 
-		x.fill(lineValues("2", "cd-2", "1.5", "2,50")...)
-		x.submit(submission{values: []string{"#customer", "ada"}, button: `[name=less][value="lines[0]"]`, want: "Remove 2"})
+		x.submit(submission{
+			values: append(lineValues("2", "cd-2", "1.5", "2,50"), "#customer", "ada"),
+			button: `[name=less][value="lines[0]"]`,
+			want:   "Remove 2",
+		})
 
 		// The API finds the errors of what is now the second line, one after the other.
 		for _, name := range []string{"quantity", "price.amount"} {
@@ -102,4 +107,33 @@ var commandCases = []formCase{
 		x.submit(submission{button: "#unsent button", want: "This is the result."})
 		x.expectEvents("OrderAnnotated", 1)
 	}},
+}
+
+// A customer is offered neither the commands of the shop nor its queries.
+func TestOffers(t *testing.T) {
+	if os.Getenv("CQRSFLOW_BROWSER") == "" {
+		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
+	}
+
+	s := start(t)
+	browser := openInZone(t, s)
+	for role, want := range map[string]string{
+		"customer": "add-line annotate cancel pay place remove-line",
+		"clerk":    "add-line annotate cancel deliver pay place remove-line ship",
+		"auditor":  "",
+	} {
+		x := newTrial(t, s, browser, once)
+		x.openAs(role+"@example.com", "/console/lists/order")
+		if got := value[string](x.tab, `[...document.querySelectorAll(".menu a")].map((a) => a.textContent).join(" ")`); got != want {
+			t.Errorf("the %s is offered %q, want %q", role, got, want)
+		}
+
+		x.open("/console/")
+		if got, want := x.has(`[href$="/queries/sales/daily"]`), role == "auditor"; got != want {
+			t.Errorf("the %s is offered the daily sales: %v, want %v", role, got, want)
+		}
+		if got, want := x.has(`nav [href$="/lists/customer"]`), role != "clerk"; got != want {
+			t.Errorf("the %s is offered the customers: %v, want %v", role, got, want)
+		}
+	}
 }

@@ -126,6 +126,7 @@ func (s *system) request(method, path, body, token string, want int) string {
 
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("Cqrs-Wait-For", "sql, history")
+	r.Header.Set("Cqrs-By", "test")
 	resp, err := (&http.Client{Timeout: time.Minute}).Do(r)
 	if err != nil {
 		s.t.Fatal(err)

@@ -156,7 +156,7 @@ func (x *trial) expectResult(form submission, mayBeRepeated bool) {
 
 func (x *trial) expectNoError() {
 	x.t.Helper()
-	if x.has(".note.bad[role], form.note.bad, [aria-invalid], .narrow > .faint > code") {
+	if x.has("main .note.bad[role], form.note.bad, [aria-invalid], .narrow > .faint > code") {
 		x.t.Errorf("the page shows an error:\n%s", x.text())
 	}
 }

@@ -10,8 +10,10 @@ import (
 // HTTPConfig configures the routes of queries.
 type HTTPConfig = httpapi.Config
 
-// Endpoints returns the endpoints of the history, which every program has.
-func Endpoints() []api.Endpoint { return httpapi.History.Endpoints() }
+// Endpoints returns the endpoints that every program has: those of the history, and of the caller's permissions.
+func Endpoints() []api.Endpoint {
+	return append(httpapi.History.Endpoints(), httpapi.Permissions.Endpoints()...)
+}
 
 // ListEndpoints returns the endpoints for a page of a list, and for one of its rows.
 func ListEndpoints(list *listing.List) (page, row api.Endpoint) { return httpapi.ListEndpoints(list) }

@@ -108,3 +108,7 @@ var (
 // UnitParam describes UnitHeader.
 var UnitParam = HeaderParam(UnitHeader, "The customer that the command is for, if its body does not name one. "+
 	"Experiments whose unit is the customer use it if the stream has no variant yet.")
+
+// TimeFilterNote ends the description of a list's filter that takes a time. The console recognizes such filters by it,
+// because their schema is that of any text.
+const TimeFilterNote = " A date or a time; a date includes the whole day."

@@ -141,5 +141,5 @@ func (h *Handler) Routes() (routes []api.Route) {
 		routes = append(routes, History.Routes(h)...)
 	}
 
-	return routes
+	return append(routes, Permissions.Routes(h)...)
 }

@@ -118,7 +118,7 @@ func (f filterParam) describe(field listing.Field) api.Param {
 	case listing.Money:
 		out.Description += " An amount, such as 11.77; currencies are not converted."
 	case listing.Time:
-		out.Description += " A date or a time; a date includes the whole day."
+		out.Description += api.TimeFilterNote
 	}
 
 	if f.takesSeveralValues() {

@@ -39,6 +39,9 @@ func Endpoints() (all []api.Endpoint) {
 		if strings.Contains(e.Path, "{id}") {
 			e.Params = append(slices.Clip(e.Params), api.PathParam("id", "As returned by the API."))
 		}
+		if takesIdempotencyKey(e.Method, e.Path) {
+			e.Params = append(slices.Clip(e.Params), idempotencyKeyParam)
+		}
 		if e.Request.Type != nil {
 			e.Problems = append(slices.Clip(e.Problems), api.CodeMediaType, api.CodeTooLarge)
 		}

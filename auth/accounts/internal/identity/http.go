@@ -52,9 +52,9 @@ func (s *Service) newHandler() http.Handler {
 	crossOrigin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.serveRoute(w, r, refusal(api.CrossOrigin()))
 	}))
-	return crossOrigin.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return crossOrigin.Handler(s.withoutRepetitions(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.serveRoute(w, r, matchRoute(routes, r))
-	}))
+	})))
 }
 
 // matchRoute returns the route for a request. If no route matches, it returns a route that responds with an error.

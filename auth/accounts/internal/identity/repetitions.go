@@ -30,6 +30,17 @@ const (
 	claimPollInterval = 50 * time.Millisecond
 )
 
+// idempotencyKeyParam describes the header for the OpenAPI document.
+var idempotencyKeyParam = api.HeaderParam("Idempotency-Key",
+	"A random text of at least 16 characters. If the same request has succeeded with this key within the last minute, "+
+		"it gets the same response, and has no further effect.")
+
+// takesIdempotencyKey reports whether the repetitions of a request are recognized. A refresh has its own rules for
+// repetitions, which detect a stolen token.
+func takesIdempotencyKey(method, path string) bool {
+	return (method == http.MethodPost || method == http.MethodDelete) && path != "/v1/auth/refresh"
+}
+
 // savedResponse is a successful response to a request with an idempotency key.
 type savedResponse struct {
 	Status int
@@ -46,9 +57,7 @@ func (r *savedResponse) write(w http.ResponseWriter) {
 // withoutRepetitions returns a handler that passes a request with an idempotency key to next only until it succeeds.
 func (s *Service) withoutRepetitions(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// A refresh has its own rules for repetitions, which detect a stolen token.
-		if r.Method == http.MethodGet || r.Method == http.MethodHead || r.URL.Path == "/v1/auth/refresh" ||
-			len(r.Header.Get("Idempotency-Key")) < minKeyLength {
+		if !takesIdempotencyKey(r.Method, r.URL.Path) || len(r.Header.Get("Idempotency-Key")) < minKeyLength {
 			next.ServeHTTP(w, r)
 			return
 		}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/url"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // filter is a parameter that selects rows of a list.
@@ -30,10 +32,9 @@ func (f filter) valueSchema() *schema {
 	return cmp.Or(s.Items, s)
 }
 
-// IsTime reports whether the filter of a list takes a date or a time. Its schema is that of any text, so only the
-// description tells.
+// IsTime reports whether the filter of a list takes a date or a time.
 func (f filter) IsTime() bool {
-	return strings.HasSuffix(f.Description, "a date includes the whole day.")
+	return strings.HasSuffix(f.Description, api.TimeFilterNote)
 }
 
 // convertTimeFilters replaces the times in the filters of a list, which are in a zone, with instants.
