@@ -115,7 +115,7 @@ var operatorCases = []formCase{
 		x.press("#retry-all")
 		x.submit(submission{button: "#confirm button", want: "applied to 1 job.", orRepeated: []string{"has skipped 1 job"}})
 		x.awaitPage("/console/jobs/finished?stream=order/"+x.id, "status succeeded")
-		x.expectCount("pipeline/jobs/finished?stream=order/"+x.id, `"succeeded"`, 1)
+		x.expectCount("pipeline/jobs/finished?stream=order/"+x.id, `"attempts":2`, 1)
 	}},
 	{form: "redo.html #selection", run: func(x *trial) {
 		placed := x.placeAndPay()
