@@ -314,6 +314,7 @@ type consumerSeekCmd struct {
 	All bool   `help:"Move all partitions, even if only some of them wait for an operator."`
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
 
+	Confirm        string `placeholder:"CONFIRMATION" help:"Move to exactly the offsets of the plan that has printed this value, or change nothing."`
 	RepeatRejected string `placeholder:"CONFIRMATION" help:"Confirm the plan's list of rejected commands."`
 }
 
@@ -330,7 +331,7 @@ func (c *consumerSeekCmd) Run(env *cmdline.Env) error {
 	}
 
 	request := operator.SeekRequest{
-		Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes, RepeatRejected: c.RepeatRejected,
+		Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes, Confirm: c.Confirm, RepeatRejected: c.RepeatRejected,
 	}
 	plan, err := operatorapi.Seek.Call(env.Ctx, api, request)
 	if err != nil {
@@ -382,7 +383,7 @@ func printPlan(w io.Writer, consumer string, plan operator.SeekPlan) {
 	if plan.Executed {
 		fmt.Fprintf(w, "\n%s has been moved. To let it continue, run `cqrsflow consumer resume %[1]s`.\n", consumer)
 	} else {
-		fmt.Fprintf(w, "\nNothing has been changed. To move %s, repeat this command with --yes while it is "+
-			"paused.\n", consumer)
+		fmt.Fprintf(w, "\nNothing has been changed. To move %s, repeat this command while it is paused, with\n"+
+			"--yes --confirm %s\n", consumer, plan.Confirmation)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -172,6 +173,44 @@ func TestSeekForward(t *testing.T) {
 	s.feed("wanted")
 	s.awaitDone(t, "wanted")
 	forEach(t, immovable, func(t *testing.T, c consumer) { s.requireNoEffect(t, c, "unwanted") })
+}
+
+func TestASeekExecutesOnlyTheConfirmedPlan(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave(projection.name, succeed)
+	s.functions.behave("dead", deadLetter)
+	s.feed("dead")
+	forEach(t, immovable, func(t *testing.T, c consumer) { s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter) })
+	s.pauseAll()
+
+	var confirmations sync.Map
+	plan := func(input string) {
+		s.feed(input)
+		forEach(t, immovable, func(t *testing.T, c consumer) {
+			printed := s.must(t, "consumer", "seek", c.name, "--to", "end")
+			assert.Contains(t, printed, "stay as they are: 1", "the dead letter is before the new position")
+			_, confirmation, _ := strings.Cut(printed, "--confirm ")
+			confirmations.Store(c.name+input, strings.TrimSpace(confirmation))
+		})
+	}
+	plan("unwanted")
+	plan("wanted")
+
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		confirm := func(input string) harness.Result {
+			confirmation, _ := confirmations.Load(c.name + input)
+			return s.run(t, "consumer", "seek", c.name, "--to", "end", "--yes", "--confirm", confirmation.(string))
+		}
+		assert.Regexp(t, `Skipped: (at most )?1\.`, confirm("unwanted").Stdout)
+		assert.Contains(t, confirm("unwanted").Stdout, "this request has changed nothing")
+		assert.Contains(t, confirm("wanted").Stderr, "no longer do what its plan has said")
+	})
+
+	s.resumeAll()
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.awaitEffects(t, c, "wanted", 1)
+		s.requireNoEffect(t, c, "unwanted")
+	})
 }
 
 // In a replay, a command has no second effect, even if it has changed.

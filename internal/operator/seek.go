@@ -12,6 +12,7 @@ type SeekRequest struct {
 	All      bool
 	Yes      bool
 
+	Confirm        string
 	RepeatRejected string
 }
 
@@ -21,12 +22,14 @@ type SeekPlan struct {
 	Repeats     int64    `json:"repeats" doc:"Number of events or records that are handled again."`
 	Skips       int64    `json:"skips" doc:"Number of events or records that are never handled."`
 	UpperBound  bool     `json:"upperBound,omitempty" doc:"True if the real numbers can be lower than repeats and skips."`
-	DeadLetters int      `json:"deadLetters" doc:"Number of dead jobs after the new position. They stay dead."`
+	DeadLetters int      `json:"deadLetters" doc:"Number of the consumer's dead jobs. They stay dead."`
 	Notes       []string `json:"notes,omitempty" doc:"Further consequences, as sentences for the operator."`
 	Executed    bool     `json:"executed" doc:"False if nothing has been changed."`
 
 	SkipsWaiting int64 `json:"skipsWaiting" doc:"Number of the skipped events or records that were waiting for a retry."`
 	Dropped      int64 `json:"dropped" doc:"Number of events or records after the new position that stay dropped."`
+
+	Confirmation string `json:"confirmation,omitempty" doc:"The value for confirm. Absent if the plan has been executed."`
 
 	Rejected *Rejected `json:"rejected,omitempty" doc:"The rejected commands of a reactor that would be decided again."`
 }

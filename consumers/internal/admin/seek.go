@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ import (
 )
 
 // Seek returns the plan for moving a consumer. If request.Yes is set, it also executes the plan, which needs a pause.
+// With request.Confirm, it fails unless the plan has the same effect as the confirmed one.
 func (a *Admin) Seek(ctx context.Context, request operator.SeekRequest) (operator.SeekPlan, error) {
 	consumer, isRemoved, err := a.find(ctx, request.Consumer)
 	if err != nil {
@@ -33,20 +35,68 @@ func (a *Admin) Seek(ctx context.Context, request operator.SeekRequest) (operato
 	// The plan comes first, so that a consumer that cannot be moved is not paused in vain.
 	plan, err := planSeek(ctx, consumer, planned)
 	if err == nil && request.Yes {
-		if err := a.requireStopped(ctx, request.Consumer); err != nil {
-			return operator.SeekPlan{}, err
-		}
-
-		plan, err = planSeek(ctx, consumer, planned) // The consumer may have advanced until it stopped.
+		err = a.requireStopped(ctx, request.Consumer)
+	}
+	if err == nil && (request.Yes || request.Confirm != "") {
+		// The consumer may have advanced until it stopped, and the log may have grown.
+		plan, planned.Limits, err = planForExecution(ctx, consumer, planned, plan, request.Confirm)
 	}
 	if err == nil && consumer.Kind() == consumerinfo.Reactor {
 		plan.Rejected, err = a.findRejected(ctx, request.Consumer, plan)
 	}
-	if err != nil || !request.Yes {
-		a.explain(&plan, planned, consumer.Kind())
-		return plan, err
+	if err != nil {
+		return operator.SeekPlan{}, err
 	}
 
+	var deadLetters int
+	dead := jobs.Filter{Consumer: request.Consumer, States: []jobs.State{jobs.Dead}}
+	if err := a.EachJob(ctx, dead, func(jobs.Job) { deadLetters++ }); err != nil {
+		return operator.SeekPlan{}, err
+	}
+
+	switch confirmation := seek.Confirmation(plan.Moves); {
+	case request.Confirm != "" && request.Confirm != confirmation && !planned.Limits.IsReached(plan.Moves):
+		return operator.SeekPlan{}, seek.ErrPlanChanged
+	case !request.Yes:
+		plan.Confirmation = confirmation
+	case request.Confirm != "" && request.Confirm != confirmation: // The request has been repeated.
+		plan.Executed = true
+		plan.Note("The consumer already had the offsets of this plan, so this request has changed nothing.")
+	default:
+		plan, err = a.executeSeek(ctx, consumer, request, planned, plan)
+	}
+
+	plan.DeadLetters = deadLetters
+	a.explain(&plan, planned, consumer.Kind())
+	return plan, err
+}
+
+// planForExecution plans a seek again. It goes no further than the confirmed plan, if there is one. The limits keep the
+// execution from going further than the result. first is an earlier plan for the request.
+func planForExecution(
+	ctx context.Context, consumer Consumer, request seek.Request, first operator.SeekPlan, confirmation string,
+) (plan operator.SeekPlan, _ seek.Limits, err error) {
+	if confirmation == "" {
+		plan, err = planSeek(ctx, consumer, request)
+		return plan, seek.LimitsAt(plan.Moves), err
+	}
+
+	if request.Limits, err = seek.LimitsOf(confirmation, first.Moves); err != nil {
+		return plan, nil, err
+	}
+
+	plan, err = planSeek(ctx, consumer, request)
+	if errors.Is(err, event.ErrInvalid) { // The consumer has passed the confirmed offsets.
+		err = seek.ErrPlanChanged
+	}
+
+	return plan, request.Limits, err
+}
+
+// executeSeek records and executes a plan.
+func (a *Admin) executeSeek(
+	ctx context.Context, consumer Consumer, request operator.SeekRequest, planned seek.Request, plan operator.SeekPlan,
+) (operator.SeekPlan, error) {
 	if plan.Rejected != nil && plan.Rejected.Confirmation != request.RepeatRejected {
 		return operator.SeekPlan{}, fmt.Errorf(
 			"%w: nothing was changed, because %d rejected commands would be decided again; "+
@@ -60,9 +110,7 @@ func (a *Admin) Seek(ctx context.Context, request operator.SeekRequest) (operato
 	}
 
 	planned.Execute = true
-	plan, err = consumer.Seek(ctx, planned)
-	a.explain(&plan, planned, consumer.Kind())
-	return plan, err
+	return consumer.Seek(ctx, planned)
 }
 
 // planSeek returns the plan of a seek. A subscriber or a reactor goes back only where its position was lost, because a

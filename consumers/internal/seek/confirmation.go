@@ -29,6 +29,16 @@ func Confirmation(moves []operator.Move) string {
 	return fmt.Sprintf("%.6x%s", digest.Sum(nil), offsets.String())
 }
 
+// LimitsAt returns the new offsets of some moves.
+func LimitsAt(moves []operator.Move) Limits {
+	limits := Limits{}
+	for _, move := range moves {
+		limits[Partition{move.Topic, move.Partition}] = move.To
+	}
+
+	return limits
+}
+
 // LimitsOf returns the offsets in a confirmation. current are the moves of a new plan for the same request. The error
 // is ErrPlanChanged if the confirmation cannot belong to their partitions.
 func LimitsOf(confirmation string, current []operator.Move) (Limits, error) {

@@ -99,6 +99,8 @@ var (
 					"committed, and offsets such as 0=17,2=40. Required."),
 				flag(&r.All, "all", "true moves all partitions, even if only some of them wait for an operator."),
 				flag(&r.Yes, "yes", "true executes the seek, which requires a pause. Otherwise nothing is changed."),
+				longText(&r.Confirm, "confirm", "The confirmation of a plan for the same target. The seek then goes "+
+					"to exactly the offsets of that plan, and fails if it would repeat or skip anything else."),
 				text(&r.RepeatRejected, "repeatRejected",
 					"The value of rejected.confirmation in the plan, if the plan has one."),
 			}

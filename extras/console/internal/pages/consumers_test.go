@@ -128,7 +128,7 @@ func TestControlAConsumer(t *testing.T) {
 }
 
 func TestSeek(t *testing.T) {
-	const plan = `"repeats":1500,"notes":["They are published again."],
+	const plan = `"confirmation":"f00-7-9","repeats":1500,"notes":["They are published again."],
 		"moves":[{"topic":"events","from":0,"to":7},{"topic":"events","partition":1,"to":9}]}`
 	toStart := url.Values{"to": {"start"}, "all": {"true"}}
 
@@ -141,26 +141,45 @@ func TestSeek(t *testing.T) {
 	t.Run("rejected commands need a confirmation", func(t *testing.T) {
 		b := newConsumersFixture(t)
 		b.api.responses["/v1/pipeline/billing/seek"] = `{"rejected":{"count":12,"confirmation":"abc"},` + plan
-		form := url.Values{"to": {"start"}, "repeatRejected": {"abc"}}
+		form := url.Values{"to": {"start"}, "repeatRejected": {"abc"}, "confirm": {"f00-7-9"}}
 		expectPage(t, b.post("/console/pipeline/billing/seek", form), http.StatusOK,
 			`name="repeatRejected" value="abc" required`, "Decide 12")
-		expectPosts(t, b, "/v1/pipeline/billing/seek?repeatRejected=abc&to=start")
+		expectPosts(t, b, "/v1/pipeline/billing/seek?confirm=f00-7-9&repeatRejected=abc&to=start&yes=true")
 	})
 
 	t.Run("the plan comes first", func(t *testing.T) {
 		b := newConsumersFixture(t)
 		b.api.responses["/v1/pipeline/billing/seek"] = `{` + plan
 		expectPage(t, b.post("/console/pipeline/billing/seek", toStart), http.StatusOK,
-			"1,500", "They are published again.", "unknown", `type="hidden" name="all"`, `name="yes"`)
+			"1,500", "They are published again.", "unknown", `type="hidden" name="all"`, `name="confirm" value="f00-7-9"`)
 		expectPosts(t, b, "/v1/pipeline/billing/seek?all=true&to=start")
 	})
 
 	t.Run("the confirmation executes it", func(t *testing.T) {
 		b := newConsumersFixture(t)
 		b.api.responses["/v1/pipeline/billing/seek"] = `{"executed":true,` + plan
-		p := b.post("/console/pipeline/billing/seek", url.Values{"to": {"start"}, "yes": {"true"}})
+		p := b.post("/console/pipeline/billing/seek", url.Values{"to": {"start"}, "confirm": {"f00-7-9"}})
 		expectPage(t, p, http.StatusOK, "has been moved", "/resume")
-		expectPosts(t, b, "/v1/pipeline/billing/seek?to=start&yes=true")
+		expectPosts(t, b, "/v1/pipeline/billing/seek?confirm=f00-7-9&to=start&yes=true")
+	})
+
+	t.Run("a plan that has changed needs a new confirmation", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		b.api.responses["/v1/pipeline/billing/seek"] = `400 {"detail":"The plan has changed."}`
+		b.api.responses["/v1/pipeline/billing/seek?to=end"] = `{` + plan
+		p := b.post("/console/pipeline/billing/seek", url.Values{"to": {"end"}, "confirm": {"old-1-2"}})
+		expectPage(t, p, http.StatusBadRequest, "The plan has changed.", `name="confirm" value="f00-7-9"`)
+		expectAbsent(t, p, "has been moved")
+	})
+
+	t.Run("a time is in the zone of the page", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		b.cookies["cqrsflow-zone"] = &http.Cookie{Name: "cqrsflow-zone", Value: "America/Los_Angeles"}
+		b.post("/console/pipeline/billing/seek", url.Values{"to": {"2026-01-31"}})
+		expectPosts(t, b, "/v1/pipeline/billing/seek?to=2026-01-31T08%3A00%3A00Z")
+
+		p := b.post("/console/pipeline/billing/seek", url.Values{"to": {"noon"}})
+		expectPage(t, p, http.StatusBadRequest, `id="to-error"`, `value="noon"`)
 	})
 
 	t.Run("there is no confirmation without a pause", func(t *testing.T) {
@@ -168,7 +187,7 @@ func TestSeek(t *testing.T) {
 		b.api.responses["/v1/pipeline/webhooks/seek"] = `{` + plan
 		p := b.post("/console/pipeline/webhooks/seek", toStart)
 		expectPage(t, p, http.StatusOK, "1,500", "A seek needs a pause.")
-		expectAbsent(t, p, `name="yes"`)
+		expectAbsent(t, p, `name="confirm"`)
 	})
 
 	t.Run("a rejection keeps the form", func(t *testing.T) {

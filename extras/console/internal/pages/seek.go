@@ -2,7 +2,11 @@ package pages
 
 import (
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -12,13 +16,13 @@ type seekData struct {
 	Consumer *consumer
 	To       string
 	All      bool
-	// Plan is nil before the form is sent, and if there is a Problem.
+	// Plan is nil before the form is sent, and if there can be no plan for the target.
 	Plan    *operator.SeekPlan
 	Problem *problem
 }
 
 // seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the
-// field "yes", with which the API executes the plan.
+// field "confirm", with which the API executes exactly that plan.
 func (c *call) seek() error {
 	found, err := c.findConsumer()
 	if err != nil {
@@ -28,14 +32,54 @@ func (c *call) seek() error {
 	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.r.PostForm.Get("all") == "true"}
 	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
 	if c.r.Method == http.MethodPost {
-		err := c.postToConsumer("seek", c.formValues("to", "all", "yes", "repeatRejected"), &data.Plan)
-		if ignoreRejection(err) != nil {
+		if err := c.requestSeek(data); errors.As(err, &data.Problem) {
+			result.Status = data.Problem.pageStatus()
+		} else if err != nil {
 			return err
-		}
-		if errors.As(err, &data.Problem) {
-			result.Status = data.Problem.Status
 		}
 	}
 
 	return c.render("seek", result)
+}
+
+// requestSeek sets the plan, and executes it if the form confirms it. If the API refuses that, the error says why, and
+// the plan is a new one.
+func (c *call) requestSeek(data *seekData) error {
+	target, err := c.seekTarget(strings.TrimSpace(data.To))
+	if err != nil {
+		return err
+	}
+
+	planning := c.formValues("all")
+	planning.Set("to", target)
+	if c.r.PostForm.Get("confirm") == "" {
+		return c.postToConsumer("seek", planning, &data.Plan)
+	}
+
+	execution := c.formValues("confirm", "repeatRejected")
+	execution.Set("yes", "true")
+	maps.Copy(execution, planning)
+	err = c.postToConsumer("seek", execution, &data.Plan)
+	if err != nil && ignoreRejection(err) == nil {
+		_ = c.postToConsumer("seek", planning, &data.Plan) // If this fails, too, the page has no plan.
+	}
+
+	return err
+}
+
+// seekTarget returns the API's form of a target. It reads a time in the page's zone.
+func (c *call) seekTarget(text string) (string, error) {
+	if slices.Contains([]string{"start", "end", "committed"}, text) || strings.Contains(text, "=") {
+		return text, nil
+	}
+
+	at, err := c.zone.start(text)
+	if err != nil {
+		return "", invalidField("to", "must be start, end, or a time such as 2026-01-31 09:00")
+	}
+	if at.After(c.cfg.Now()) {
+		return "", invalidField("to", "is in the future; to skip all records, enter end")
+	}
+
+	return at.Format(time.RFC3339Nano), nil
 }
