@@ -106,6 +106,9 @@ func (v viewer) disclosedAction(action jobs.Action) jobs.Action {
 	namesJobs := slices.Contains([]jobs.Verb{jobs.Retry, jobs.Drop, jobs.Redo}, action.Verb)
 	isInStatus := action.Consumer != "" && !namesJobs
 	if isInStatus || v.seesAllStreams || v.isOwn(action.Author) {
+		isHidden := func(name string) bool { return !v.seesStream(jobs.ParseStreamName(name)) }
+		action.MoreStreams = action.MoreStreams || slices.ContainsFunc(action.Streams, isHidden)
+		action.Streams = slices.DeleteFunc(slices.Clone(action.Streams), isHidden)
 		return action
 	}
 
@@ -113,6 +116,8 @@ func (v viewer) disclosedAction(action jobs.Action) jobs.Action {
 	action.Details = ""
 	action.Applied = 0
 	action.Lost = 0
+	action.Streams = nil
+	action.MoreStreams = false
 	return action
 }
 

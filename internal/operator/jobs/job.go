@@ -121,6 +121,18 @@ func (s Subject) StreamName() string {
 	return s.Address().String()
 }
 
+// ParseStreamName is the inverse of StreamName. The result has no boundary.
+func ParseStreamName(name string) event.Address {
+	var address event.Address
+	if strings.Count(name, "/") > 1 {
+		address.Tenant, name, _ = strings.Cut(name, "/")
+	}
+
+	aggregate, id, _ := strings.Cut(name, "/")
+	address.Aggregate, address.Stream = aggregate, event.StreamID(id)
+	return address
+}
+
 // Job is a job of any kind of consumer, as operators see it.
 type Job struct {
 	Ref

@@ -22,7 +22,12 @@ type Ledger struct {
 	drops           map[ID]*Action
 	droppedCommands map[command]*Action
 	lastQueued      string
+	// streams contains the first streams to which each action has applied, by its ID. It has one more than are listed.
+	streams map[string][]string
 }
+
+// maxListedStreams limits Action.Streams.
+const maxListedStreams = 5
 
 type pause struct {
 	consumer string
@@ -49,6 +54,7 @@ func NewLedger() *Ledger {
 		resumes:         map[pause]*Action{},
 		drops:           map[ID]*Action{},
 		droppedCommands: map[command]*Action{},
+		streams:         map[string][]string{},
 	}
 }
 
@@ -77,6 +83,7 @@ func (l *Ledger) Add(op Operation) {
 		}
 
 		action.Applied++
+		l.addStream(op.ID, target.Subject)
 		l.winners[target.Ref] = action
 		if op.Verb == Drop {
 			l.drops[target.ID] = action
@@ -84,6 +91,17 @@ func (l *Ledger) Add(op Operation) {
 		if op.Verb == Drop && target.Source == SourceRecords && target.CommandID != "" {
 			l.droppedCommands[commandOf(target.Subject)] = action
 		}
+	}
+}
+
+func (l *Ledger) addStream(actionID string, subject Subject) {
+	known := l.streams[actionID]
+	if len(known) > maxListedStreams {
+		return
+	}
+
+	if name := subject.StreamName(); name != "" && !slices.Contains(known, name) {
+		l.streams[actionID] = append(known, name)
 	}
 }
 
@@ -203,7 +221,10 @@ func (l *Ledger) Actions(request ActionsRequest, ofStream map[string]bool) (Acti
 			break
 		}
 
-		page.Items = append(page.Items, *action)
+		listed, streams := *action, l.streams[action.ID]
+		listed.Streams = slices.Clone(streams[:min(len(streams), maxListedStreams)])
+		listed.MoreStreams = len(streams) > maxListedStreams
+		page.Items = append(page.Items, listed)
 	}
 
 	return page, nil

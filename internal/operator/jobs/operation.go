@@ -55,6 +55,9 @@ type Action struct {
 	Reason   string    `json:"reason,omitempty"`
 	Applied  int       `json:"applied,omitempty" doc:"Number of jobs to which the verb has applied."`
 	Lost     int       `json:"lost,omitempty" doc:"Number of jobs for which another verb came first."`
+
+	Streams     []string `json:"streams,omitempty" doc:"The first five streams of the jobs to which the verb has applied, as [TENANT/]AGGREGATE/ID. Only the list of operations has them."`
+	MoreStreams bool     `json:"moreStreams,omitempty" doc:"True if the verb has also applied to other streams."`
 }
 
 // String returns the verb, the author and the time.

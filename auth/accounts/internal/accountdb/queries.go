@@ -21,11 +21,33 @@ func (s *Store) ByEmail(ctx context.Context, email string) (Row[*userv1.UserStat
 	return s.Users.queryFirst(ctx, "", "WHERE email = $1", email)
 }
 
-// List returns at most limit users, newest first. If afterID is not empty, List returns only the users who registered
-// before the user with that ID.
-func (s *Store) List(ctx context.Context, limit int, afterID string) ([]Row[*userv1.UserState], error) {
+// UserFilter selects users. Its zero value selects all.
+type UserFilter struct {
+	// IDs selects the users with these IDs, unless it is nil.
+	IDs []string
+	// Text selects the user with this ID, and those whose name or e-mail address contains it, ignoring case. No index
+	// serves this, so a text that few users match reads all of them.
+	Text string
+	// AfterID selects the users who registered before the user with this ID.
+	AfterID string
+}
+
+// List returns at most limit of the selected users, newest first.
+func (s *Store) List(ctx context.Context, filter UserFilter, limit int) ([]Row[*userv1.UserState], error) {
+	where := "WHERE ($2 = '' OR id < $2)"
+	args := []any{limit, filter.AfterID}
+	if filter.IDs != nil {
+		args = append(args, filter.IDs)
+		where += fmt.Sprintf(" AND id = ANY ($%d)", len(args))
+	}
+	if filter.Text != "" {
+		args = append(args, filter.Text)
+		where += fmt.Sprintf(` AND (id = $%d OR strpos(email, lower($%[1]d)) > 0
+			OR strpos(lower(state->>'name'), lower($%[1]d)) > 0)`, len(args))
+	}
+
 	// IDs start with a timestamp, so they sort by registration time.
-	return s.Users.queryRows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", afterID, limit)
+	return s.Users.queryRows(ctx, where+" ORDER BY id DESC LIMIT $1", args...)
 }
 
 // ImportedHashes returns one of the imported password hashes for each combination of algorithm and parameters that is

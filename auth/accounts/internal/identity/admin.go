@@ -4,13 +4,18 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
@@ -79,10 +84,10 @@ const (
 func (s *Service) listUsers(c *call) error {
 	query := c.r.URL.Query()
 	for name := range query {
-		if name != "limit" && name != "cursor" && name != "email" {
+		if !slices.Contains([]string{"limit", "cursor", "email", "q", "ids"}, name) {
 			return api.NewProblem(api.CodeMalformed, "The request has an unknown parameter.", event.FieldError{
 				Field:   name,
-				Message: "there is no such parameter; there are limit, cursor and email",
+				Message: "there is no such parameter; there are limit, cursor, email, q and ids",
 			})
 		}
 	}
@@ -104,16 +109,13 @@ func (s *Service) listUsers(c *call) error {
 		limit = n
 	}
 
-	cursor := query.Get("cursor")
-	if cursor != "" && uuid.Validate(cursor) != nil {
-		return api.NewProblem(api.CodeMalformed, "The cursor does not belong to this list.", event.FieldError{
-			Field:   "cursor",
-			Message: "must be the cursor of the previous page",
-		})
+	filter, err := userFilterOf(query)
+	if err != nil {
+		return err
 	}
 
 	// Read one extra row to find out whether there is another page.
-	rows, err := s.cfg.Accounts.List(c.ctx, limit+1, cursor)
+	rows, err := s.cfg.Accounts.List(c.ctx, filter, limit+1)
 	if err != nil {
 		return err
 	}
@@ -129,6 +131,33 @@ func (s *Service) listUsers(c *call) error {
 	}
 
 	return c.writeJSON(http.StatusOK, page)
+}
+
+// userFilterOf returns the users that the parameters of a list select.
+func userFilterOf(query url.Values) (filter accountdb.UserFilter, _ error) {
+	filter.AfterID = query.Get("cursor")
+	if filter.AfterID != "" && uuid.Validate(filter.AfterID) != nil {
+		return filter, api.NewProblem(api.CodeMalformed, "The cursor does not belong to this list.", event.FieldError{
+			Field:   "cursor",
+			Message: "must be the cursor of the previous page",
+		})
+	}
+
+	filter.Text = strings.TrimSpace(query.Get("q"))
+	if !utf8.ValidString(filter.Text) || strings.ContainsFunc(filter.Text, unicode.IsControl) {
+		return filter, api.Malformed("q", "must be a text without control characters")
+	}
+
+	if query.Has("ids") {
+		filter.IDs = strings.Split(query.Get("ids"), ",")
+	}
+
+	isInvalid := func(id string) bool { return event.CheckStreamID(id) != nil }
+	if len(filter.IDs) > maxPageSize || slices.ContainsFunc(filter.IDs, isInvalid) {
+		return filter, api.Malformed("ids", fmt.Sprintf("must be 1 to %d IDs, separated by commas", maxPageSize))
+	}
+
+	return filter, nil
 }
 
 // findUser responds with the user who has the e-mail address. Users who contact support know their address, but not

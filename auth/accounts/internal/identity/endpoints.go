@@ -271,6 +271,8 @@ var routes = []route{
 			"limit":  "Maximum number of users to return; 50 by default, at most 200.",
 			"cursor": "The cursor of the previous page.",
 			"email":  "Returns only the user with this e-mail address, if there is one.",
+			"q":      "Only the user with this ID, and those whose name or e-mail address contains this text.",
+			"ids":    "Only the users with these IDs, separated by commas; at most 200.",
 		}),
 		Responses: api.ReturnsExample(http.StatusOK, Users{Items: []User{exampleUser}, Roles: builtInRoles}),
 	},

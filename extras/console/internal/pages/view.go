@@ -63,12 +63,13 @@ func parseViews() (views, error) {
 		"rate":  formatRate,
 		"title": capitalize,
 		// The alerts of the Helm chart link to the same pages.
-		"runbook":    func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
-		"short":      func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
-		"person":     personLink,
-		"personText": personText,
-		"effect":     effectOf,
-		"nameRemark": nameRemark,
+		"runbook":     func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
+		"short":       func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
+		"person":      personLink,
+		"personText":  personText,
+		"effect":      effectOf,
+		"streamNamed": jobs.ParseStreamName,
+		"nameRemark":  nameRemark,
 		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
 		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
