@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -20,11 +21,12 @@ func (c *call) changeConsumer() error {
 	var err error
 	switch action {
 	case "pause":
-		err = c.postToConsumer(action, c.formValues("reason"), nil)
+		reason := strings.TrimSpace(c.r.PostForm.Get("reason"))
+		_, err = callVerb(c, operatorapi.Pause, operator.PauseRequest{Consumer: name, Reason: reason})
 	case "resume":
-		err = c.postToConsumer(action, c.formValues("yes"), nil)
+		_, err = callVerb(c, operatorapi.Resume, operator.ResumeRequest{Consumer: name, Yes: c.isTicked("yes")})
 	case "rebuild":
-		err = c.postToConsumer(action, nil, &result)
+		result, err = callVerb(c, operatorapi.Rebuild, operator.VersionRequest{Projection: name})
 	case "cancel-rebuild":
 		result.Version, err = c.cancelRebuild(name)
 	case "forget":
@@ -51,8 +53,8 @@ func (c *call) cancelRebuild(name string) (int, error) {
 		return 0, badRequest("The form names no version. Nothing was changed.")
 	}
 
-	var list operator.VersionList
-	if err := c.get("/v1/pipeline/versions", &list); err != nil {
+	list, err := callVerb(c, operatorapi.ListVersions, operatorapi.None{})
+	if err != nil {
 		return 0, err
 	}
 
@@ -63,7 +65,8 @@ func (c *call) cancelRebuild(name string) (int, error) {
 		return version, nil
 	}
 
-	return version, c.postToConsumer("cancel-rebuild", nil, nil)
+	_, err = callVerb(c, operatorapi.CancelRebuild, operator.VersionRequest{Projection: name})
+	return version, err
 }
 
 func (c *call) forgetConsumer(name string) error {
@@ -71,7 +74,8 @@ func (c *call) forgetConsumer(name string) error {
 		return invalidField("confirm", "to forget the consumer, type its name")
 	}
 
-	if err := c.postToConsumer("forget", url.Values{"yes": {"true"}}, nil); ignoreNotFound(err) != nil {
+	_, err := callVerb(c, operatorapi.Forget, operator.ForgetRequest{Consumer: name, Yes: true})
+	if ignoreNotFound(err) != nil {
 		return err
 	}
 
@@ -118,12 +122,5 @@ func (c *consumer) confirmation(params url.Values) string {
 	return ""
 }
 
-// formValues returns those of some fields of the parsed form that are not empty.
-func (c *call) formValues(names ...string) url.Values { return nonEmpty(c.r.PostForm, names) }
-
-// postToConsumer requests an action for the consumer in the request's path.
-func (c *call) postToConsumer(action string, query url.Values, out any) error {
-	path := "/v1/pipeline/" + url.PathEscape(c.r.PathValue("name")) + "/" + action + "?" + query.Encode()
-	_, err := c.requestAsUser(http.MethodPost, strings.TrimSuffix(path, "?"), nil, out)
-	return err
-}
+// isTicked reports whether a checkbox of the parsed form is ticked.
+func (c *call) isTicked(name string) bool { return c.r.PostForm.Get(name) == "true" }

@@ -8,9 +8,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// consumersPath is the API's path of the consumers. Unlike GET /v1/pipeline, it includes the removed consumers.
-const consumersPath = "/v1/pipeline/consumers"
-
 // consumer is the status of a consumer of any kind, with the methods that the templates need.
 type consumer operator.ConsumerStatus
 
@@ -85,41 +82,62 @@ func (c *consumer) Percent() int64 {
 	return 100 * c.Rebuild.Done / c.Rebuild.Total
 }
 
-// consumerList is the API's response to a GET of consumersPath.
-type consumerList struct {
+// asConsumers gives statuses the methods that the templates need.
+func asConsumers(statuses []operator.ConsumerStatus) []*consumer {
+	consumers := make([]*consumer, len(statuses))
+	for i := range statuses {
+		consumers[i] = (*consumer)(&statuses[i])
+	}
+
+	return consumers
+}
+
+// consumerNamed returns the consumer with a name, or nil.
+func consumerNamed(statuses []operator.ConsumerStatus, name string) *consumer {
+	i := slices.IndexFunc(statuses, func(status operator.ConsumerStatus) bool { return status.Name == name })
+	if i < 0 {
+		return nil
+	}
+
+	return (*consumer)(&statuses[i])
+}
+
+// consumersData is the data of the list of consumers.
+type consumersData struct {
 	Items   []*consumer
 	Unknown string
 }
 
 // consumers shows the consumers of all kinds.
 func (c *call) consumers() error {
-	var list consumerList
-	if err := c.get(consumersPath, &list); err != nil {
+	list, err := callVerb(c, operatorapi.ListConsumers, operator.ListRequest{})
+	if err != nil {
 		return err
 	}
 
+	data := consumersData{Items: asConsumers(list.Items), Unknown: list.Unknown}
 	const refreshSeconds = 10 // The API does not cache this list, and reads all dead letters of reactors for it.
-	return c.render("consumers", page{Title: "Consumers", Active: "consumers", Live: refreshSeconds, Data: list})
+	return c.render("consumers", page{Title: "Consumers", Active: "consumers", Live: refreshSeconds, Data: data})
 }
 
 // findConsumer returns the consumer in the request's path. It tries the status of the pipeline first, because that
 // status is cached and contains the rates.
 func (c *call) findConsumer() (*consumer, error) {
 	name := c.r.PathValue("name")
-	var status pipeline
-	if err := c.get("/v1/pipeline", &status); err != nil {
+	status, err := callVerb(c, operatorapi.Status, operatorapi.None{})
+	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(status.Consumers, func(c consumer) bool { return c.Name == name }); i >= 0 {
-		return &status.Consumers[i], nil
+	if found := consumerNamed(status.Consumers, name); found != nil {
+		return found, nil
 	}
 
-	var list consumerList
-	if err := c.get(consumersPath, &list); err != nil {
+	list, err := callVerb(c, operatorapi.ListConsumers, operator.ListRequest{}) // It also has the removed consumers.
+	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(list.Items, func(c *consumer) bool { return c.Name == name }); i >= 0 {
-		return list.Items[i], nil
+	if found := consumerNamed(list.Items, name); found != nil {
+		return found, nil
 	}
 
 	return nil, notFound("There is no consumer with this name.")
@@ -142,8 +160,8 @@ func (c *call) consumerPage() error {
 
 	data := &consumerData{consumer: found}
 	if found.Rebuildable && found.Version > 0 {
-		path := operatorapi.Prefix + "/" + url.PathEscape(found.Name) + "/size"
-		data.IsSizeUnknown = ignoreRejection(c.getOptional(path, &data.Size)) != nil
+		data.Size, err = callOptional(c, operatorapi.Size, operator.VersionRequest{Projection: found.Name})
+		data.IsSizeUnknown = ignoreRejection(err) != nil
 	}
 
 	done := found.confirmation(c.r.URL.Query())

@@ -1,6 +1,9 @@
 package pages
 
-import "slices"
+import (
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+)
 
 // historyConsumer is the name of the read model that has the events and the outcomes.
 const historyConsumer = "history"
@@ -19,21 +22,24 @@ func (c *call) delayOf(name string) *delay {
 		return nil
 	}
 
-	var status pipeline
-	if ignoreRejection(c.getOptional("/v1/pipeline", &status)) != nil {
+	status, err := callOptional(c, operatorapi.Status, operatorapi.None{})
+	if ignoreRejection(err) != nil {
 		return &delay{Consumer: name, Path: consumerPagePath(name), Condition: "cannot be measured at the moment"}
 	}
-
-	return status.delayOf(name)
-}
-
-func (p *pipeline) delayOf(name string) *delay {
-	i := slices.IndexFunc(p.Consumers, func(c consumer) bool { return c.Name == name })
-	if i < 0 {
+	if err != nil {
 		return nil
 	}
 
-	active := p.Consumers[i]
+	return delayIn(status, name)
+}
+
+func delayIn(status *operator.PipelineStatus, name string) *delay {
+	found := consumerNamed(status.Consumers, name)
+	if found == nil {
+		return nil
+	}
+
+	active := *found
 	if active.HasOnlyRebuildProblem() { // Queries do not read the version that is being built.
 		active.Problem = ""
 	}

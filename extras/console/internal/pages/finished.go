@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/url"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -40,12 +41,20 @@ func (c *call) finishedPage() error {
 }
 
 // listFinished requests a page of the finished jobs that a filter selects.
-func (c *call) listFinished(filter url.Values, limit int, cursor string) (list jobs.FinishedPage, _ error) {
-	query, err := c.jobsQuery(filter, limit, cursor)
+func (c *call) listFinished(filter url.Values, limit int, cursor string) (jobs.FinishedPage, error) {
+	from, before, err := c.periodOf(filter)
 	if err != nil {
-		return list, err
+		return jobs.FinishedPage{}, err
 	}
 
-	err = c.get(jobsPath+"/finished?"+query.Encode(), &list)
-	return list, err
+	return callVerb(c, operatorapi.ListFinishedJobs, jobs.FinishedRequest{
+		ID:       jobs.ID(filter.Get("id")),
+		Consumer: filter.Get("consumer"),
+		Tenant:   filter.Get("tenant"),
+		Stream:   filter.Get("stream"),
+		From:     from,
+		Before:   before,
+		Limit:    limit,
+		Cursor:   cursor,
+	})
 }

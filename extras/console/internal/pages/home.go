@@ -8,17 +8,10 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
-
-// pipeline is the API's response to GET /v1/pipeline.
-type pipeline struct {
-	Time       time.Time
-	Aggregates []flow
-	Consumers  []consumer
-}
 
 // flow contains the statistics of command processing for one aggregate type.
 type flow operator.AggregateFlow
@@ -117,13 +110,12 @@ func (d *homeData) loadPipeline(c *call) error {
 		return nil
 	}
 
-	var status pipeline
-	err := c.get("/v1/pipeline", &status)
+	status, err := callVerb(c, operatorapi.Status, operatorapi.None{})
 	failure, isProblem := errors.AsType[*problem](err)
 	switch {
 	case err == nil:
-		d.addLanes(&status)
-		d.Delay = status.delayOf(historyConsumer)
+		d.addLanes(status)
+		d.Delay = delayIn(status, historyConsumer)
 	case !isProblem:
 		return err
 	// The endpoint is missing if no process with the "api" role serves it, and custom policies may forbid it.
@@ -136,13 +128,14 @@ func (d *homeData) loadPipeline(c *call) error {
 
 // addLanes groups the pipeline's status into lanes, and collects the concerns. The application's logs come before the
 // built-in ones.
-func (d *homeData) addLanes(status *pipeline) {
+func (d *homeData) addLanes(status *operator.PipelineStatus) {
+	consumers := asConsumers(status.Consumers)
 	for i := range status.Aggregates {
-		stats := &status.Aggregates[i]
+		stats := (*flow)(&status.Aggregates[i])
 		row := lane{flow: stats, CatalogEntry: d.Catalog.findAggregate(stats.Aggregate)}
-		for j := range status.Consumers {
-			if lag, isReader := status.Consumers[j].lagIn(stats.Aggregate); isReader {
-				row.Consumers = append(row.Consumers, laneConsumer{&status.Consumers[j], lag})
+		for _, reader := range consumers {
+			if lag, isReader := reader.lagIn(stats.Aggregate); isReader {
+				row.Consumers = append(row.Consumers, laneConsumer{reader, lag})
 			}
 		}
 
@@ -171,8 +164,7 @@ func (d *homeData) addLanes(status *pipeline) {
 	slices.SortStableFunc(d.Lanes, func(a, b lane) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Aggregate, a.Aggregate))
 	})
-	for i := range status.Consumers {
-		reader := &status.Consumers[i]
+	for _, reader := range consumers {
 		if reader.Inbound != nil {
 			d.Inbounds = append(d.Inbounds, reader)
 		}
@@ -185,13 +177,13 @@ func (d *homeData) addLanes(status *pipeline) {
 
 // flowPage shows how commands of an aggregate type are decided.
 func (c *call) flowPage() error {
-	var all pipeline
-	if err := c.get("/v1/pipeline", &all); err != nil {
+	all, err := callVerb(c, operatorapi.Status, operatorapi.None{})
+	if err != nil {
 		return err
 	}
 
 	name := c.r.PathValue("name")
-	i := slices.IndexFunc(all.Aggregates, func(f flow) bool { return f.Aggregate == name })
+	i := slices.IndexFunc(all.Aggregates, func(f operator.AggregateFlow) bool { return f.Aggregate == name })
 	if i < 0 {
 		return notFound("This type does not exist.")
 	}
@@ -200,6 +192,6 @@ func (c *call) flowPage() error {
 		Title:  "Commands of " + name,
 		Active: "home",
 		Live:   liveInterval,
-		Data:   &all.Aggregates[i],
+		Data:   (*flow)(&all.Aggregates[i]),
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -73,13 +74,13 @@ type jobChangeResult struct {
 // confirmJobChange carries out the plan of a retry, a drop or a redo.
 func (c *call) confirmJobChange() error {
 	data := &jobChangeResult{Verb: c.r.PathValue("verb"), Form: c.r.PostForm}
-	request, err := requestOfPlan(data.Verb, data.Form)
+	send, err := c.changeOfPlan(data.Verb)
 	if err != nil {
 		return err
 	}
 
 	result := page{Title: "Result of the " + data.Verb, Active: "jobs", Data: data}
-	_, err = c.requestAsUser(http.MethodPost, jobsPath+"/"+data.Verb, request, &data.ChangeResult)
+	data.ChangeResult, err = send()
 	if errors.As(err, &data.Problem) {
 		result.Status = min(data.Problem.Status, http.StatusInternalServerError) // as in call.fail
 	} else if err != nil {
@@ -89,21 +90,28 @@ func (c *call) confirmJobChange() error {
 	return c.render("jobchanged", result)
 }
 
-// requestOfPlan returns the API's request for a confirmation.
-func requestOfPlan(verb string, form url.Values) (request any, _ error) {
-	reason := strings.TrimSpace(form.Get("reason"))
+// changeOfPlan returns the function that sends the plan in the parsed form to the API.
+func (c *call) changeOfPlan(verb string) (func() (jobs.ChangeResult, error), error) {
+	reason := strings.TrimSpace(c.r.PostForm.Get("reason"))
+	change := jobs.ChangeRequest{Reason: reason, Reviewed: c.isTicked("reviewed")}
 	switch verb {
-	case "retry", "drop":
-		request = &jobs.ChangeRequest{Reason: reason, Reviewed: form.Get("reviewed") == "true"}
+	case "retry":
+		return withPlan(c, operatorapi.RetryJobs, change)
+	case "drop":
+		return withPlan(c, operatorapi.DropJobs, change)
 	case "redo":
-		request = &jobs.RedoRequest{Reason: reason}
-	default:
-		return nil, notFound("This action does not exist.")
+		return withPlan(c, operatorapi.Redo, jobs.RedoRequest{Reason: reason})
 	}
 
-	if err := json.Unmarshal([]byte(form.Get("plan")), request); err != nil {
+	return nil, notFound("This action does not exist.")
+}
+
+func withPlan[Request any](
+	c *call, verb operatorapi.Verb[Request, jobs.ChangeResult], request Request,
+) (func() (jobs.ChangeResult, error), error) {
+	if err := json.Unmarshal([]byte(c.r.PostForm.Get("plan")), &request); err != nil {
 		return nil, badRequest("The form has no plan. Show the preview again. Nothing was changed.")
 	}
 
-	return request, nil
+	return func() (jobs.ChangeResult, error) { return callVerb(c, verb, request) }, nil
 }

@@ -2,16 +2,13 @@ package pages
 
 import (
 	"errors"
-	"maps"
 	"net/url"
-	"strconv"
+	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
-
-// jobsPath is the API's path of the jobs.
-const jobsPath = "/v1/pipeline/jobs"
 
 // jobsData is the data of the page of jobs.
 type jobsData struct {
@@ -61,46 +58,61 @@ func (c *call) jobFilter() url.Values {
 }
 
 // listJobs requests a page of the jobs that the result of jobFilter selects.
-func (c *call) listJobs(filter url.Values, limit int, cursor string) (list jobs.Page, _ error) {
-	query, err := c.jobsQuery(filter, limit, cursor)
+func (c *call) listJobs(filter url.Values, limit int, cursor string) (jobs.Page, error) {
+	from, before, err := c.periodOf(filter)
 	if err != nil {
-		return list, err
+		return jobs.Page{}, err
 	}
 
-	err = c.get(jobsPath+"?"+query.Encode(), &list)
-	return list, err
+	selected := jobs.Filter{
+		IDs:      splitList[jobs.ID](filter.Get("id")),
+		Consumer: filter.Get("consumer"),
+		States:   splitList[jobs.State](filter.Get("state")),
+		Tenant:   filter.Get("tenant"),
+		Stream:   filter.Get("stream"),
+		Error:    filter.Get("error"),
+		From:     from,
+		Before:   before,
+	}
+	return callVerb(c, operatorapi.ListJobs, jobs.ListRequest{Filter: selected, Limit: limit, Cursor: cursor})
 }
 
-// jobsQuery returns the API's parameters for a page of jobs or of finished jobs.
-func (c *call) jobsQuery(filter url.Values, limit int, cursor string) (url.Values, error) {
-	query := maps.Clone(filter)
-	for name, nameInAPI := range map[string]string{"older": "before", "newer": "from"} {
+// splitList returns the values in a text, which are separated by commas.
+func splitList[T ~string](text string) (values []T) {
+	if text == "" {
+		return nil
+	}
+
+	for value := range strings.SplitSeq(text, ",") {
+		values = append(values, T(value))
+	}
+
+	return values
+}
+
+// periodOf returns the times that the ages in a filter stand for. A time is zero if the filter lacks its age.
+func (c *call) periodOf(filter url.Values) (from, before time.Time, _ error) {
+	for name, limit := range map[string]*time.Time{"newer": &from, "older": &before} {
 		if !filter.Has(name) {
 			continue
 		}
 
 		age, err := time.ParseDuration(filter.Get(name))
 		if err != nil || age < 0 {
-			return nil, badRequest("“" + filter.Get(name) + "” is not an age such as 30m or 48h.")
+			return from, before, invalidField(name, "is not an age such as 30m or 48h")
 		}
 
-		query.Del(name)
-		query.Set(nameInAPI, c.cfg.Now().Add(-age).UTC().Format(time.RFC3339))
+		*limit = c.cfg.Now().Add(-age).Truncate(time.Second)
 	}
 
-	query.Set("limit", strconv.Itoa(limit))
-	if cursor != "" {
-		query.Set("cursor", cursor)
-	}
-
-	return query, nil
+	return from, before, nil
 }
 
 // jobPage shows a job with the operations that have applied to it.
 func (c *call) jobPage() error {
 	id := c.r.URL.Query().Get("id")
-	var details jobs.Details
-	if err := c.get(jobsPath+"/show?id="+url.QueryEscape(id), &details); err != nil {
+	details, err := callVerb(c, operatorapi.GetJob, jobs.ID(id))
+	if err != nil {
 		return err
 	}
 

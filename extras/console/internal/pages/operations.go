@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -25,7 +26,13 @@ type operationsData struct {
 func (c *call) operations() error {
 	data := &operationsData{Filter: c.filterOf("consumer", "stream")}
 	result := page{Title: "Operations", Active: "jobs", Data: data}
-	err := c.get("/v1/pipeline/operations?"+c.pageQuery(data.Filter).Encode(), &data.ActionPage)
+	var err error
+	data.ActionPage, err = callVerb(c, operatorapi.ListActions, jobs.ActionsRequest{
+		Consumer: data.Filter.Get("consumer"),
+		Stream:   data.Filter.Get("stream"),
+		Limit:    jobs.DefaultLimit,
+		Cursor:   c.cursor(),
+	})
 	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
 		result.Status = data.Problem.Status
 	} else if err != nil {

@@ -87,15 +87,14 @@ func (c *call) pageQuery(filter url.Values) url.Values {
 }
 
 // filterOf returns those of some parameters in the request's address that are not empty.
-func (c *call) filterOf(names ...string) url.Values { return nonEmpty(c.r.URL.Query(), names) }
-
-func nonEmpty(params url.Values, names []string) url.Values {
-	selected := url.Values{}
+func (c *call) filterOf(names ...string) url.Values {
+	filter := url.Values{}
+	query := c.r.URL.Query()
 	for _, name := range names {
-		if value := strings.TrimSpace(strings.Join(params[name], ",")); value != "" {
-			selected.Set(name, value)
+		if value := strings.TrimSpace(strings.Join(query[name], ",")); value != "" {
+			filter.Set(name, value)
 		}
 	}
 
-	return selected
+	return filter
 }

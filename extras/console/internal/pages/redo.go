@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -50,16 +51,11 @@ func (c *call) planRedo(data *redoData) error {
 		return err
 	}
 
-	var body []byte
-	if _, err := c.requestAsUser(http.MethodPost, jobsPath+"/plan-redo", selection, &body); err != nil {
-		return err
-	}
-	if len(body) == maxResponse {
+	preview, err := callVerb(c, operatorapi.PlanRedo, selection)
+	if errors.Is(err, errTooLarge) {
 		return badRequest("The plan is too large for the console. Select fewer events, or use the command line.")
 	}
-
-	var preview jobs.RedoPlan
-	if err := json.Unmarshal(body, &preview); err != nil {
+	if err != nil {
 		return err
 	}
 

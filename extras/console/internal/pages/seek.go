@@ -2,12 +2,12 @@ package pages
 
 import (
 	"errors"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -29,7 +29,7 @@ func (c *call) seek() error {
 		return err
 	}
 
-	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.r.PostForm.Get("all") == "true"}
+	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.isTicked("all")}
 	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
 	if c.r.Method == http.MethodPost {
 		if err := c.requestSeek(data); errors.As(err, &data.Problem) {
@@ -50,18 +50,20 @@ func (c *call) requestSeek(data *seekData) error {
 		return err
 	}
 
-	planning := c.formValues("all")
-	planning.Set("to", target)
-	if c.r.PostForm.Get("confirm") == "" {
-		return c.postToConsumer("seek", planning, &data.Plan)
+	planning := operator.SeekRequest{Consumer: data.Consumer.Name, To: target, All: data.All}
+	request := planning
+	if request.Confirm = c.r.PostForm.Get("confirm"); request.Confirm != "" {
+		request.Yes = true
+		request.RepeatRejected = c.r.PostForm.Get("repeatRejected")
 	}
 
-	execution := c.formValues("confirm", "repeatRejected")
-	execution.Set("yes", "true")
-	maps.Copy(execution, planning)
-	err = c.postToConsumer("seek", execution, &data.Plan)
-	if err != nil && ignoreRejection(err) == nil {
-		_ = c.postToConsumer("seek", planning, &data.Plan) // If this fails, too, the page has no plan.
+	plan, err := callVerb(c, operatorapi.Seek, request)
+	if err == nil {
+		data.Plan = &plan
+	} else if request.Yes && ignoreRejection(err) == nil {
+		if plan, err := callVerb(c, operatorapi.Seek, planning); err == nil {
+			data.Plan = &plan
+		}
 	}
 
 	return err

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
@@ -83,10 +85,9 @@ func (c *call) consumersOf(agg *aggregate, id, path string) ([]*consumer, error)
 		return nil, err
 	}
 
-	var list consumerList
-	query := url.Values{"aggregate": {address.Log()}, "stream": {string(address.Key())}}
-	err = c.get(consumersPath+"?"+query.Encode(), &list)
-	return list.Items, err
+	request := operator.ListRequest{Aggregate: address.Log(), Stream: address.Key()}
+	list, err := callVerb(c, operatorapi.ListConsumers, request)
+	return asConsumers(list.Items), err
 }
 
 // unreadEvents are the events of a stream that a paused consumer has yet to read: the one with the sequence From, and
