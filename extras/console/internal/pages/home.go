@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -75,7 +76,7 @@ type homeData struct {
 	Lanes    []lane
 	Inbounds []*consumer
 	Concerns []concern
-	Problem  *problem
+	Problem  *api.Problem
 	Summary  historySummary
 	// Delay is that of the history, from which the summary comes.
 	Delay *delay
@@ -111,7 +112,7 @@ func (d *homeData) loadPipeline(c *call) error {
 	}
 
 	status, err := callVerb(c, operatorapi.Status, operatorapi.None{})
-	failure, isProblem := errors.AsType[*problem](err)
+	failure, isProblem := errors.AsType[*api.Problem](err)
 	switch {
 	case err == nil:
 		d.addLanes(status)

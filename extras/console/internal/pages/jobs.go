@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
@@ -16,7 +17,7 @@ type jobsData struct {
 	// Filter contains the page's filters that are not empty.
 	Filter  url.Values
 	Pager   pager
-	Problem *problem
+	Problem *api.Problem
 }
 
 // States returns the choices of the filter by state.

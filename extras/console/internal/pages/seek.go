@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -18,7 +19,7 @@ type seekData struct {
 	All      bool
 	// Plan is nil before the form is sent, and if there can be no plan for the target.
 	Plan    *operator.SeekPlan
-	Problem *problem
+	Problem *api.Problem
 }
 
 // seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the
