@@ -233,7 +233,7 @@ func (d *depot) testHTTPCannotSet(t *testing.T) {
 }
 
 func (d *depot) testConsoleCannotSet(t *testing.T) {
-	_, page := ask(d.app, "/console/send?aggregate=parcel&command=book", "ada")
+	_, page := ask(d.app, "/console/send?aggregate=parcel&command=book&key=k", "ada")
 	require.Contains(t, page, `name="zone"`)
 	require.NotContains(t, page, "priceCents")
 

@@ -70,13 +70,21 @@ var accountCases = []formCase{
 		x.register()
 		x.forgetSession()
 		x.open(accountPage)
-		x.submit(submission{values: []string{"#email", x.email(), "#password", password}, button: "[data-login] button", want: "Your account"})
+		x.submit(submission{
+			values: []string{"#email", x.email(), "#password", password},
+			button: "[data-login] button",
+			want:   "Your account",
+		})
 		x.expectSessions(1)
 	}},
 	{form: "code.html /console/login/code", run: func(x *trial) {
 		codes := x.registerWithFactor()
 		x.openAs(x.email(), accountPage)
-		x.submit(submission{values: []string{"#code", codes[0]}, button: `[action$="/login/code"] button`, want: "Recovery codes left: 9."})
+		x.submit(submission{
+			values: []string{"#code", codes[0]},
+			button: `[action$="/login/code"] button`,
+			want:   "Recovery codes left: 9.",
+		})
 	}},
 	{form: "layout.html /console/logout", run: func(x *trial) {
 		x.openAs(x.register(), accountPage)
@@ -93,7 +101,11 @@ var accountCases = []formCase{
 		x.fill("#email", "new-"+x.email())
 		x.press(accountButton("address"))
 
-		x.submit(submission{button: "#again button", want: "Log in again to return to your form.", orRepeated: []string{"was not sent"}})
+		x.submit(submission{
+			button:     "#again button",
+			want:       "Log in again to return to your form.",
+			orRepeated: []string{"was not sent"},
+		})
 
 		x.logIn(x.email())
 		x.fill("#code", code)
@@ -103,25 +115,40 @@ var accountCases = []formCase{
 	}},
 	{form: "register.html /account/register", run: func(x *trial) {
 		x.open("/account/register")
-		x.submit(submission{values: []string{"#email", x.email()}, button: "main form button", want: "Check your email"})
+		x.submit(submission{
+			values: []string{"#email", x.email()},
+			button: "main form button",
+			want:   "Check your email",
+		})
 		x.tokenFor(x.email(), "confirm")
 		if mails := x.mails(x.email()); len(mails) != 1 {
 			x.t.Errorf("got %d mails, want 1", len(mails))
 		}
 	}},
 	{form: "confirm.html /account/confirm", run: func(x *trial) {
-		x.submitLink("confirm", x.invite(), submission{values: []string{"#name", "Ada", "#password", password}, want: "Your account is ready."})
+		x.submitLink("confirm", x.invite(), submission{
+			values: []string{"#name", "Ada", "#password", password},
+			want:   "Your account is ready.",
+		})
 		x.loginByAPI(x.email(), password)
 	}},
 	{form: "forgot.html /account/forgot", run: func(x *trial) {
 		x.open("/account/forgot")
-		x.submit(submission{values: []string{"#email", x.register()}, button: "main form button", want: "Check your email"})
-		x.post("auth/password/reset/confirm", "", map[string]string{"token": x.tokenFor(x.email(), "reset"), "new": newPassword},
+		x.submit(submission{
+			values: []string{"#email", x.register()},
+			button: "main form button",
+			want:   "Check your email",
+		})
+		x.post("auth/password/reset/confirm", "",
+			map[string]string{"token": x.tokenFor(x.email(), "reset"), "new": newPassword},
 			http.StatusNoContent)
 	}},
 	{form: "reset.html /account/reset", run: func(x *trial) {
 		x.post("auth/password/reset", "", map[string]string{"email": x.register()}, http.StatusAccepted)
-		x.submitLink("reset", x.tokenFor(x.email(), "reset"), submission{values: []string{"#new", newPassword}, want: "Your password has been changed"})
+		x.submitLink("reset", x.tokenFor(x.email(), "reset"), submission{
+			values: []string{"#new", newPassword},
+			want:   "Your password has been changed",
+		})
 		x.loginByAPI(x.email(), newPassword)
 	}},
 	{form: "email.html /account/email", run: func(x *trial) {
@@ -133,23 +160,36 @@ var accountCases = []formCase{
 	}},
 	{form: "account.html /console/account/name", run: func(x *trial) {
 		x.openAsAdmin(accountPage)
-		x.submit(submission{values: []string{"#name", "Admin " + x.id}, button: accountButton("name"), want: "Your name has been changed."})
+		x.submit(submission{
+			values: []string{"#name", "Admin " + x.id},
+			button: accountButton("name"),
+			want:   "Your name has been changed.",
+		})
 		x.expectText("Admin " + x.id)
 	}},
 	{form: "account.html /console/account/language", run: func(x *trial) {
 		x.openAsAdmin(accountPage)
-		x.submit(submission{values: []string{"#language", "en"}, button: accountButton("language"), want: "has been changed."})
+		x.submit(submission{
+			values: []string{"#language", "en"},
+			button: accountButton("language"),
+			want:   "has been changed.",
+		})
 	}},
 	{form: "account.html /console/account/address", run: func(x *trial) {
 		x.openAs(x.register(), accountPage)
-		form := submission{values: []string{"#email", "new-" + x.email()}, button: accountButton("address"), want: "is on its way"}
+		form := submission{
+			values: []string{"#email", "new-" + x.email()},
+			button: accountButton("address"),
+			want:   "is on its way",
+		}
 		if x.way == afterBack {
 			form.orRepeated = []string{"A mail was sent less than a minute ago"}
 		}
 
 		x.submit(form)
 		token := x.loginByAPI(x.email(), password).AccessToken
-		x.post("auth/email/confirm", token, map[string]string{"token": x.tokenFor("new-"+x.email(), "email")}, http.StatusNoContent)
+		x.post("auth/email/confirm", token,
+			map[string]string{"token": x.tokenFor("new-"+x.email(), "email")}, http.StatusNoContent)
 	}},
 	{form: "account.html /console/account/password", run: func(x *trial) {
 		x.openAs(x.register(), accountPage)
@@ -206,7 +246,11 @@ var accountCases = []formCase{
 	}},
 	{form: "account.html /console/account/delete", run: func(x *trial) {
 		x.openAs(x.register(), accountPage)
-		x.submit(submission{values: []string{"[name=sure]", "yes"}, button: accountButton("delete"), want: "account has been deleted."})
+		x.submit(submission{
+			values: []string{"[name=sure]", "yes"},
+			button: accountButton("delete"),
+			want:   "account has been deleted.",
+		})
 		x.expectCount("users?email="+x.email(), `"id"`, 0)
 	}},
 }

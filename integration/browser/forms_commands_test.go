@@ -12,7 +12,9 @@ const sendButton = "main p button.main"
 // lineValues returns the values of an order's line with an index.
 func lineValues(index, sku, quantity, amount string) []string {
 	input := func(name string) string { return `[name="lines[` + index + `].` + name + `"]` }
-	return []string{input("sku"), sku, input("quantity"), quantity, input("price.amount"), amount, input("price.currency"), "USD"}
+	return []string{
+		input("sku"), sku, input("quantity"), quantity, input("price.amount"), amount, input("price.currency"), "USD",
+	}
 }
 
 // openNoteForm places an order, and opens the form that adds a note to it.
@@ -124,7 +126,8 @@ func TestOffers(t *testing.T) {
 	} {
 		x := newTrial(t, s, browser, once)
 		x.openAs(role+"@example.com", "/console/lists/order")
-		if got := value[string](x.tab, `[...document.querySelectorAll(".menu a")].map((a) => a.textContent).join(" ")`); got != want {
+		const commands = `[...document.querySelectorAll(".menu a")].map((a) => a.textContent).join(" ")`
+		if got := value[string](x.tab, commands); got != want {
 			t.Errorf("the %s is offered %q, want %q", role, got, want)
 		}
 

@@ -76,7 +76,11 @@ var filterCases = []formCase{
 	{form: "stream.html #compare", run: func(x *trial) {
 		x.placeAndPay()
 		x.openAsAdmin("/console/streams/order/" + x.id)
-		x.submit(submission{values: []string{"#with", "1", "#beside", "2"}, button: "#compare button", want: "Two versions"})
+		x.submit(submission{
+			values: []string{"#with", "1", "#beside", "2"},
+			button: "#compare button",
+			want:   "Two versions",
+		})
 	}},
 	{form: "stream.html #slider", run: func(x *trial) {
 		x.placeAndPay()
@@ -108,7 +112,8 @@ var filterCases = []formCase{
 		x.submit(submission{
 			values: []string{
 				"#stream", "order/" + x.id, "#code", "order_already_paid",
-				"#from", placed.Add(-time.Second).Format(pickerLayout), "#to", placed.Add(time.Hour).Format(pickerLayout),
+				"#from", placed.Add(-time.Second).Format(pickerLayout),
+				"#to", placed.Add(time.Hour).Format(pickerLayout),
 			},
 			button: "main form button",
 			want:   "PayOrder",
@@ -116,7 +121,11 @@ var filterCases = []formCase{
 	}},
 	{form: "users.html /console/users", run: func(x *trial) {
 		x.openAsAdmin("/console/users")
-		x.submit(submission{values: []string{"#q", "clerk@example.com"}, button: "main form button", want: "Sample clerk"})
+		x.submit(submission{
+			values: []string{"#q", "clerk@example.com"},
+			button: "main form button",
+			want:   "Sample clerk",
+		})
 		if strings.Contains(x.text(), "Sample auditor") {
 			x.t.Error("the page has other users")
 		}

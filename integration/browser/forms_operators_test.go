@@ -78,7 +78,12 @@ var operatorCases = []formCase{
 	{form: "consumer.html #forget", run: func(x *trial) {
 		name := removedConsumer(x.way)
 		x.openAsAdmin("/console/pipeline/" + name)
-		x.submit(submission{values: []string{"#confirm", name}, button: "#forget button", want: "has been deleted.", isGone: true})
+		x.submit(submission{
+			values: []string{"#confirm", name},
+			button: "#forget button",
+			want:   "has been deleted.",
+			isGone: true,
+		})
 		x.expectCount("pipeline/consumers", `"name":"`+name+`"`, 0)
 	}},
 	{form: "seek.html #target", run: func(x *trial) {
@@ -113,7 +118,11 @@ var operatorCases = []formCase{
 	{form: "jobparts.html #confirm", name: "retry", run: func(x *trial) {
 		x.openAsAdmin(x.deadJob())
 		x.press("#retry-all")
-		x.submit(submission{button: "#confirm button", want: "applied to 1 job.", orRepeated: []string{"has skipped 1 job"}})
+		x.submit(submission{
+			button:     "#confirm button",
+			want:       "applied to 1 job.",
+			orRepeated: []string{"has skipped 1 job"},
+		})
 		x.awaitPage("/console/jobs/finished?stream=order/"+x.id, "status succeeded")
 		x.expectCount("pipeline/jobs/finished?stream=order/"+x.id, `"attempts":2`, 1)
 	}},
@@ -128,12 +137,20 @@ var operatorCases = []formCase{
 	}},
 	{form: "user.html #roles", run: func(x *trial) {
 		id := x.openUser()
-		x.submit(submission{values: []string{"[name=role][value=clerk]", "yes"}, button: `[action$="/roles"] button`, want: "The new roles apply"})
+		x.submit(submission{
+			values: []string{"[name=role][value=clerk]", "yes"},
+			button: `[action$="/roles"] button`,
+			want:   "The new roles apply",
+		})
 		x.expectCount("users/"+id, `"clerk"`, 1)
 	}},
 	{form: "user.html {{$path}}/lock", run: func(x *trial) {
 		id := x.openUser()
-		x.submit(submission{values: []string{"#reason", "stolen"}, button: `[action$="/lock"] button`, want: "The user is locked"})
+		x.submit(submission{
+			values: []string{"#reason", "stolen"},
+			button: `[action$="/lock"] button`,
+			want:   "The user is locked",
+		})
 		x.expectCount("users/"+id, `"locked"`, 1)
 	}},
 	{form: "user.html {{$path}}/unlock", run: func(x *trial) {
@@ -145,7 +162,12 @@ var operatorCases = []formCase{
 	}},
 	{form: "user.html {{$path}}/forget", run: func(x *trial) {
 		id := x.openUser()
-		x.submit(submission{values: []string{"#confirm", id}, button: `[action$="/forget"] button`, want: "has been forgotten", isGone: true})
+		x.submit(submission{
+			values: []string{"#confirm", id},
+			button: `[action$="/forget"] button`,
+			want:   "has been forgotten",
+			isGone: true,
+		})
 		x.expectCount("users?email="+x.email(), id, 0)
 	}},
 }

@@ -246,11 +246,13 @@ func (x *trial) back() {
 // navigate calls a function that leaves the page, and waits for the next page.
 func (x *trial) navigate(leave func()) {
 	x.t.Helper()
-	value[bool](x.tab, `window.isLeft = true; addEventListener("pageshow", (e) => { if (e.persisted) isLeft = false; }); true`)
+	value[bool](x.tab, `window.isLeft = true;
+		addEventListener("pageshow", (e) => { if (e.persisted) isLeft = false; }); true`)
 	leave()
 	x.await("the next page", func() bool {
 		// The evaluation fails while the page is being replaced.
-		isLoaded, _ := chromedp.Run(x.ctx, chromedp.Evaluate[bool](`!window.isLeft && document.readyState === "complete"`))
+		const isNextPage = `!window.isLeft && document.readyState === "complete"`
+		isLoaded, _ := chromedp.Run(x.ctx, chromedp.Evaluate[bool](isNextPage))
 		return isLoaded
 	})
 }

@@ -110,7 +110,8 @@ func (x *trial) registerWithFactor() []string {
 	x.t.Helper()
 	token := x.loginByAPI(x.register(), password).AccessToken
 	secret := x.post("auth/mfa/totp", token, map[string]string{}, http.StatusOK).Secret
-	return x.post("auth/mfa/totp/activate", token, map[string]string{"code": x.codeOf(secret)}, http.StatusOK).RecoveryCodes
+	code := map[string]string{"code": x.codeOf(secret)}
+	return x.post("auth/mfa/totp/activate", token, code, http.StatusOK).RecoveryCodes
 }
 
 // expectRecoveryCode expects that the trial's user can log in with a code.

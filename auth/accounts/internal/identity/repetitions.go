@@ -16,15 +16,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
-// Links and codes work only once, and recovery codes are returned only once. A client that repeats a successful request,
-// for example after a double click, would therefore get an error and lose the result. With the header Idempotency-Key,
-// it gets the first response again, from any process.
+// Links and codes work only once, and recovery codes are returned only once. A client that repeats a successful
+// request, for example after a double click, would therefore get an error and lose the result. With the header
+// Idempotency-Key, it gets the first response again, from any process.
 
 const (
 	// responseLifetime is how long a response is repeated.
 	responseLifetime = time.Minute
-	// minKeyLength excludes idempotency keys that can be guessed. With such a key, an attacker who has seen a code could
-	// get the tokens of its login.
+	// minKeyLength excludes idempotency keys that can be guessed. With such a key, an attacker who has seen a code
+	// could get the tokens of its login.
 	minKeyLength = 16
 	// claimPollInterval is how often a repetition checks whether the first request has finished.
 	claimPollInterval = 50 * time.Millisecond
@@ -145,7 +145,11 @@ func (s *Service) claimRequest(ctx context.Context, keys requestKeys) (*savedRes
 func (s *Service) handleClaimed(next http.Handler, r *http.Request, keys requestKeys) *savedResponse {
 	var buffer api.ResponseBuffer
 	next.ServeHTTP(&buffer, r)
-	response := &savedResponse{Status: max(buffer.Status, http.StatusOK), Header: buffer.Header(), Body: buffer.Body.Bytes()}
+	response := &savedResponse{
+		Status: max(buffer.Status, http.StatusOK),
+		Header: buffer.Header(),
+		Body:   buffer.Body.Bytes(),
+	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.cfg.Timeout)
 	defer cancel()

@@ -59,7 +59,8 @@ func TestARepeatedRequestGetsTheFirstResponse(t *testing.T) {
 	assert.Contains(t, c.get("/v1/me").text, `"recoveryCodesLeft":9`)
 
 	var stored string
-	must(t, f.pool.QueryRow(t.Context(), "SELECT string_agg(sealed, ' ') FROM cqrsflow_accounts.responses").Scan(&stored))
+	const allResponses = "SELECT string_agg(sealed, ' ') FROM cqrsflow_accounts.responses"
+	must(t, f.pool.QueryRow(t.Context(), allResponses).Scan(&stored))
 	assert.NotContains(t, stored, code)
 }
 

@@ -68,7 +68,8 @@ func (c *call) restoreDraft() {
 		return
 	}
 
-	if saved, found := draftCookie.get(c); found && saved.ID == id && (saved.User == "" || saved.User == c.session.User) {
+	saved, found := draftCookie.get(c)
+	if found && saved.ID == id && (saved.User == "" || saved.User == c.session.User) {
 		c.typed = saved.Values
 		c.isRestored = true
 	}

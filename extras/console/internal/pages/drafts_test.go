@@ -33,7 +33,8 @@ func TestACommandWaitsForTheLogin(t *testing.T) {
 			b.login()
 			end(b)
 
-			response := b.post("/console/send", commandForm("place", "customer", hostile, "lines[0].sku", "a", "lines[1].sku", "b"))
+			typed := commandForm("place", "customer", hostile, "lines[0].sku", "a", "lines[1].sku", "b")
+			response := b.post("/console/send", typed)
 			assert.NotContains(t, response.to(), "customer")
 			login := b.get(response.to())
 			expectPage(t, login, http.StatusOK, "was not sent")

@@ -31,7 +31,7 @@ func (f *fieldErrors) note(failure *api.Problem) *api.Problem {
 		return nil
 	}
 
-	// The API cannot know that the console has generated the idempotency key. A page that does repeat a request says so.
+	// The API cannot know that the console has generated the idempotency key. A page that repeats a request says so.
 	note := *failure
 	note.Detail = strings.TrimSuffix(note.Detail, api.EarlierAttemptsWarning)
 	if len(failure.Errors) == 0 {

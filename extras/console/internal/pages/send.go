@@ -166,7 +166,8 @@ func (c *call) send() error {
 // checkStream returns the errors of the inputs that select the stream.
 func (d *sendData) checkStream() (invalid []event.FieldError) {
 	if event.CheckStreamID(d.ID) != nil {
-		invalid = append(invalid, event.FieldError{Field: "id", Message: "must have 1 to 128 of the characters A-Z a-z 0-9 . _ : -"})
+		const rule = "must have 1 to 128 of the characters A-Z a-z 0-9 . _ : -"
+		invalid = append(invalid, event.FieldError{Field: "id", Message: rule})
 	}
 
 	if _, err := strconv.ParseUint(d.Expected, 10, 63); d.Expected != "" && err != nil {

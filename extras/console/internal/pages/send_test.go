@@ -167,7 +167,8 @@ func TestAFieldCanBeATimeOrHaveANameThatTheFormUses(t *testing.T) {
 	b.api.responses["/v1/orders/o-1/remind"] = accepted + "}"
 	b.login()
 	b.moveTo("America/Los_Angeles")
-	expectPage(t, b.open("/console/send?aggregate=order&command=remind"), http.StatusOK, `name=".key"`, "datetime-local")
+	expectPage(t, b.open("/console/send?aggregate=order&command=remind"), http.StatusOK,
+		`name=".key"`, "datetime-local")
 
 	b.post("/console/send", commandForm("remind", ".key", "front door", "at", "2026-01-31T09:00:07"))
 

@@ -31,7 +31,7 @@ func notFound(detail string) *api.Problem {
 }
 
 func badRequest(detail string) *api.Problem {
-	return &api.Problem{Status: http.StatusBadRequest, Code: "malformed_request", Title: "Invalid request", Detail: detail}
+	return api.CustomProblem(http.StatusBadRequest, api.CodeMalformed, "Invalid request", detail)
 }
 
 // get sends a GET request as the logged-in user.

@@ -51,8 +51,8 @@ type page struct {
 	Product               string
 	// Lists are the aggregates whose list the user is offered.
 	Lists []aggregate
-	// ReloadUnlessZone is the browser's time zone as far as the server knows it. If that is wrong, the script reloads the
-	// page. It is empty for a page that has no times, or whose reload would repeat a form.
+	// ReloadUnlessZone is the browser's time zone as far as the server knows it. If that is wrong, the script reloads
+	// the page. It is empty for a page that has no times, or whose reload would repeat a form.
 	ReloadUnlessZone string
 }
 
