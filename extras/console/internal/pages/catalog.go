@@ -159,14 +159,6 @@ type catalogCache struct {
 // catalogAge is how long a catalog is used before the OpenAPI document is fetched again.
 const catalogAge = time.Minute
 
-// cachedCatalog returns the catalog without calling the API, or nil if no catalog has been loaded yet.
-func (c *call) cachedCatalog() *catalog {
-	cache := &c.Console.catalog
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
-	return cache.last
-}
-
 // loadCatalog returns the catalog, and fetches the document if the cache has expired. If that fails, it returns the
 // previous catalog.
 func (c *call) loadCatalog() (*catalog, error) {

@@ -1,6 +1,7 @@
 package pages_test
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -43,4 +44,12 @@ func TestTheMenuIsWhatPoliciesPermit(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Behind a load balancer, any page can be the first one that a process serves.
+func TestTheFirstPageOfAProcessHasTheListsInItsMenu(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	b.api.responses["/v1/users"] = `{"items":[]}`
+	expectPage(t, b.get("/console/users"), http.StatusOK, `href="/console/lists/order"`)
 }

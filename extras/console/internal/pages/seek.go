@@ -34,7 +34,7 @@ func (c *call) seek() error {
 	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
 	if c.r.Method == http.MethodPost {
 		if err := c.requestSeek(data); errors.As(err, &data.Problem) {
-			result.Status = data.Problem.pageStatus()
+			result.Status = pageStatus(data.Problem)
 		} else if err != nil {
 			return err
 		}

@@ -213,7 +213,7 @@ func (c *call) render(view string, data page) error {
 			data.ReloadUnlessZone = zoneOf(c.r).String()
 		}
 
-		if known := c.cachedCatalog(); known != nil {
+		if known, err := c.loadCatalog(); err == nil {
 			data.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool {
 				return !c.offers().List(&a)
 			})
