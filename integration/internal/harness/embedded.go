@@ -15,6 +15,12 @@ import (
 // StartEmbedded returns the address of a new broker, and the URL of a new PostgreSQL for its superuser. Both
 // servers stop at the end of the test.
 func StartEmbedded(t testing.TB) (broker, postgresURL string) {
+	cluster, database := StartEmbeddedServers(t)
+	return cluster.Addr(), database.URL()
+}
+
+// StartEmbeddedServers is like StartEmbedded, for a test that stops a server early.
+func StartEmbeddedServers(t testing.TB) (*kafkaserver.Server, *pgserver.Server) {
 	logger := slog.New(slog.DiscardHandler)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -29,5 +35,5 @@ func StartEmbedded(t testing.TB) (broker, postgresURL string) {
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, database.Close()) })
 
-	return cluster.Addr(), database.URL()
+	return cluster, database
 }
