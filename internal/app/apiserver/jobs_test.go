@@ -94,7 +94,9 @@ func (*fakeJobs) FinishedJobs(_ context.Context, request jobs.FinishedRequest) (
 }
 
 func (*fakeJobs) Actions(context.Context, jobs.ActionsRequest) (jobs.ActionPage, error) {
-	return jobs.ActionPage{Items: []jobs.Action{dropOfAll}}, nil
+	listed := dropOfAll
+	listed.Streams = []string{"globex/order/o-1"}
+	return jobs.ActionPage{Items: []jobs.Action{listed}}, nil
 }
 
 // change applies to all visible jobs.
@@ -233,7 +235,7 @@ func TestJobsHideRecordsAndReasons(t *testing.T) {
 	}{
 		{"acme operator", showPath("acmerecord"), []string{"iban", "bank", "fraud", "applied"}},
 		{"acme operator", "/v1/pipeline/jobs?consumer=acmerecord", []string{"iban", "fraud", "applied"}},
-		{"admin", "/v1/pipeline/operations", []string{"fraud", "applied"}},
+		{"admin", "/v1/pipeline/operations", []string{"fraud", "applied", "globex"}},
 	} {
 		for _, text := range c.hidden {
 			assert.NotContains(t, f.do("GET", c.path, "", "Authorization", c.caller).want(200).body, text)

@@ -76,6 +76,7 @@ func TestRequestsArriveUnchanged(t *testing.T) {
 	assertArrives(t, Forget, operator.ForgetRequest{Consumer: "c", Yes: true})
 	assertArrives(t, Seek, operator.SeekRequest{
 		Consumer: "c", To: strings.Repeat("0=17,", 500), All: true, Yes: true, RepeatRejected: "r",
+		Confirm: strings.Repeat("-17", 500),
 	})
 	assertArrives(t, DropVersion, operator.VersionRequest{Projection: "orders", Version: 3})
 	assertArrives(t, GetJob, "mails:a")

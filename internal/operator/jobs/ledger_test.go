@@ -1,12 +1,14 @@
 package jobs
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
@@ -124,4 +126,28 @@ func TestNewID(t *testing.T) {
 	id, err := ParseID("payouts:gohod7mqptq3i3ky")
 	require.NoError(t, err)
 	assert.Equal(t, id, NewID("payouts", "order/o-1/3@5"))
+}
+
+func TestAnActionNamesItsFirstStreams(t *testing.T) {
+	ledger := NewLedger()
+	add := func(id string, streams ...event.StreamKey) {
+		op := Operation{Action: Action{ID: id, Verb: Retry}}
+		for i, stream := range streams {
+			ref := Ref{ID: ID(fmt.Sprint(id, i))}
+			op.Targets = append(op.Targets, Target{Ref: ref, Subject: Subject{Log: "order", Stream: stream}})
+		}
+
+		ledger.Add(op)
+	}
+	add("few", "a", "a", "", "acme/b")
+	add("many", "a", "b", "c", "d", "e", "f", "g")
+
+	page, err := ledger.Actions(ActionsRequest{}, nil)
+	require.NoError(t, err)
+	many, few := page.Items[0], page.Items[1]
+	assert.Equal(t, []string{"order/a", "acme/order/b"}, few.Streams)
+	assert.False(t, few.MoreStreams)
+	assert.Len(t, many.Streams, 5)
+	assert.True(t, many.MoreStreams)
+	assert.Equal(t, event.Address{Tenant: "acme", Aggregate: "order", Stream: "b"}, ParseStreamName(few.Streams[1]))
 }

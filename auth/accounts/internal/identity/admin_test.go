@@ -97,7 +97,10 @@ func TestAdministration(t *testing.T) {
 		t.Errorf("pages %v and %v; want the latest first", first, second)
 	}
 
-	for _, query := range []string{"?limit=0", "?limit=201", "?limit=x", "?cursor=x", "?email=ada", "?name=ada"} {
+	for _, query := range []string{
+		"?limit=0", "?limit=201", "?limit=x", "?cursor=x", "?email=ada", "?name=ada",
+		"?q=%00", "?q=%ff", "?ids=", "?ids=a,b%00",
+	} {
 		admin.get("/v1/users"+query).expect(400, "malformed_request")
 	}
 
@@ -105,6 +108,15 @@ func TestAdministration(t *testing.T) {
 		found := admin.get("/v1/users?email="+email).expect(200, "").body["items"].([]any)
 		if len(found) != want || want == 1 && found[0].(object)["id"] != id {
 			t.Errorf("the address %s finds %v", email, found)
+		}
+	}
+
+	for query, want := range map[string]int{
+		"q=aDA": 1, "q=da%40exa": 1, "q=" + id: 1, "q=%25": 0, "ids=other," + id: 1, "ids=other": 0,
+	} {
+		found := admin.get("/v1/users?"+query).expect(200, "").body["items"].([]any)
+		if len(found) != want || want == 1 && found[0].(object)["id"] != id {
+			t.Errorf("%s finds %v", query, found)
 		}
 	}
 
