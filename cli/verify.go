@@ -200,7 +200,7 @@ func (v *verifier) verifyLogs() {
 }
 
 func (v *verifier) audit() (*audit.Report, error) {
-	client, err := cmdline.Kafka(v.settings)
+	client, err := v.settings.Kafka.NewClient()
 	if err != nil {
 		return nil, err
 	}
@@ -335,7 +335,7 @@ func (v *verifier) verifyIndexes() {
 // mayBeInUse is false if no process updates a version. It tells a system that has stopped using Elasticsearch from an
 // operator who has omitted its URL.
 func (v *verifier) mayBeInUse(version consumerserver.StoredVersion) bool {
-	client, err := cmdline.Kafka(v.settings)
+	client, err := v.settings.Kafka.NewClient()
 	if err != nil {
 		return true
 	}
@@ -370,7 +370,7 @@ func (v *verifier) conclude() error {
 	switch {
 	case v.result.isLogInDoubt():
 		fmt.Fprintln(advice, "The log itself may have lost or changed records, so the read models were not compared. "+
-			"Do not rebuild anything: the history may be the only evidence. See docs/guides/verify.md.")
+			"Do not rebuild anything: the history may be the only evidence. See docs/guides/backup.md#verify-the-data.")
 	case len(repairable) == 0 && !v.result.hasDifferentStreams(): // A rebuild would change nothing.
 	case v.result.Logs == nil || len(repairable) == 0:
 		fmt.Fprintln(advice, "Before you rebuild anything, check the log itself with `cqrsflow verify`.")

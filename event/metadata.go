@@ -16,12 +16,25 @@ import (
 // Metadata describes the circumstances of a command, such as the sales channel or the ID of a request. The sender sets
 // it, the command's events get a copy, and reactors pass it on to their commands. Command handlers and policies do not
 // receive it, so it never affects a decision. See
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/metadata.md.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/decisions.md#record-metadata.
 //
 // A key has 1 to 32 of the characters A-Z a-z 0-9 . _ -, and is case-sensitive. A value has up to 128 bytes of UTF-8
 // without control characters. There are at most 8 pairs. A nil Metadata is empty.
 //
+// A retry with the same idempotency key and different metadata counts as a repetition, and the events keep the metadata
+// of the accepted attempt. Metadata is the sender's claim: the signature proves that nobody has changed it, not that it
+// is true.
+//
 // Do not modify the Metadata of a command or an event, because several events and goroutines may share the map.
+//
+// An inbound topic sets metadata in inbound.Command, `cqrsflow publish` with the flag --metadata, and a Kafka client in
+// the header cqrs-metadata. A subscriber passes on the metadata of its event if it sends a command with its handler's
+// context. A custom route sets metadata in Go, because the header Cqrs-Metadata is not applied to its commands. The
+// commands of deadlines have none. A command with invalid metadata is not sent, and gets the status 400.
+//
+// In SQL, the view history_events has the column metadata, which is JSON without an index. If a command has appended no
+// events, GET /v1/{plural}/{id}/commands/{commandId}?content=true shows its metadata in sent.metadata, until the
+// command expires from Kafka.
 type Metadata map[string]string
 
 // Check returns an error that wraps [ErrInvalid] if m exceeds a limit or contains an invalid key or value.

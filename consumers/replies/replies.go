@@ -4,7 +4,8 @@
 //
 // A reply is delivered at least once. A command that has neither a valid signature nor a trusted topic gets no reply,
 // because its sender is not known.
-// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md.
+// See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-authentication.md#give-the-service-a-reply-topic.
 package replies
 
 import (
@@ -19,7 +20,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
@@ -31,6 +31,9 @@ import (
 type Config struct {
 	// Topics contains an entry "SERVICE=TOPIC" for each service that gets replies. Write "TENANT/SERVICE=TOPIC" for a
 	// service whose key belongs to one tenant. On real servers, cqrsflow does not create these topics.
+	//
+	// The role project logs a warning for each service of a trusted topic that has no entry. For this check, it also
+	// needs the setting principal.trusted_topics, which the Helm chart passes to it.
 	Topics []string `key:"replies.topics" help:"Reply topics of services, as SERVICE=TOPIC, or TENANT/SERVICE=TOPIC for the key of one tenant. All processes with the role project or api need the same value."`
 }
 
@@ -44,12 +47,12 @@ func (c Config) Part() cqrsflow.Part {
 		Consumers: consumersOf,
 		Check:     check,
 		Open:      open,
-		Doctor:    doctor,
 		Settings: config.Section{
 			Title:  "Replies",
 			About:  "The outcomes for services that publish commands to Kafka (replies.Part).",
 			Struct: c,
 		},
+		CommandLine: program.CommandLineHooks{Doctor: doctor},
 	})
 }
 
@@ -145,12 +148,7 @@ func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) 
 		return program.Diagnosis{}, nil
 	}
 
-	options, err := settings.Kafka.Options()
-	if err != nil {
-		return diagnosis, err
-	}
-
-	client, err := kafkaclient.New(options...)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return diagnosis, err
 	}

@@ -3,6 +3,9 @@
 //
 // Only one program exists at a time. Each measurement has new topics, a new database and a new process, and ends with
 // a check of the rows. See benchmarks/README.md.
+//
+// A warm-up ends when the compiler threads are quiet, and not after a fixed time. A backlog is published to a running
+// program, because only a running JVM can be warm.
 package measure
 
 import (
@@ -164,6 +167,7 @@ func alternate(programs []*program, rounds int) []*program {
 func (b *bench) record(result results.Result) error {
 	result.Run = b.began
 	result.Brokers = b.servers.brokerCount
+	result.Commit = b.commit
 	result.Environment = b.servers.description
 	return results.Append(b.ResultsFile, result)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -20,15 +19,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// doctor implements program.Feature.Doctor. It checks that each topic exists and may be read, and that no inbound
-// waits for an operator.
+// doctor implements program.CommandLineHooks.Doctor. It checks that each topic exists and may be read, and that no
+// inbound waits for an operator.
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	diagnosis := program.Diagnosis{Subject: "inbound topics"}
 	if !process.HasRole(settings, role) || !settings.Has("kafka.brokers") {
 		return program.Diagnosis{}, nil
 	}
 
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return diagnosis, err
 	}

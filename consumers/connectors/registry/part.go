@@ -7,8 +7,7 @@
 //
 // While the registry is unavailable or rejects the credentials, records and events wait. A record with an unknown or
 // incompatible schema, or with a wrong body, becomes a dead letter. See
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/inbound.md and
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/outbound.md.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/external-topics.md#use-a-schema-registry.
 package registry
 
 import (
@@ -28,6 +27,9 @@ import (
 type Config struct {
 	// URL is the base URL of the registry's API, such as "http://registry:8081". The roles "api" and "react" need it.
 	// With the embedded Kafka it is optional, and the topics that use the registry wait without it.
+	//
+	// If the registry has contexts, the schema of an inbound record is looked up in the context of the subject
+	// "<topic>-value". For a topic with other subjects, end the URL with "/contexts/.NAME".
 	URL string `key:"foreign_registry.url" format:"http" help:"Base URL of the registry's API, such as http://registry:8081. The roles 'api' and 'react' need it."`
 	// Username is the user name for basic authentication. By default, requests have no credentials.
 	Username string `key:"foreign_registry.username" help:"User name for the registry."`
@@ -45,14 +47,14 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name:      serde.Feature,
-		Check:     check,
-		Preflight: preflight,
-		Open:      open,
+		Name:    serde.Feature,
+		Check:   check,
+		Prepare: prepare,
+		Open:    open,
 		Settings: config.Section{
 			Title: "Schema registry of foreign topics",
 			About: "The registry with the schemas of inbound and outbound topics (registry.Part). See " +
-				"docs/guides/inbound.md.",
+				"docs/guides/external-topics.md#use-a-schema-registry.",
 			Struct: c,
 		},
 	})
@@ -67,10 +69,10 @@ func check(settings *config.Settings, local bool) error {
 	return settings.RequireKeys("a program with registry.Part", "foreign_registry.url")
 }
 
-// preflight implements program.Feature.Preflight.
-func preflight(_ *program.Program, settings *config.Settings) error {
-	_, err := newClient(settings)
-	return err
+// prepare implements program.Feature.Prepare.
+func prepare(_ *program.Program, host *process.Host) (program.StartServers, error) {
+	_, err := newClient(host.Settings)
+	return nil, err
 }
 
 // open implements program.Feature.Open.

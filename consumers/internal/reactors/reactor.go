@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -58,14 +59,11 @@ type Reactor struct {
 
 // Status is the status of a reactor in this process.
 type Status struct {
-	Name string
-	// Topic is the outbound topic. It is empty for a reactor that sends commands.
-	Topic string
 	// Joined reports whether the consumer group has been joined.
 	Joined bool
-	// Events counts the events that caused records, Commands the commands sent, Published the records published to the
-	// outbound topic, and Transactions the transactions committed, all since the start.
-	Events, Commands, Published, Transactions int64
+	// Commands counts the commands sent, Published the records published to the outbound topic, and Transactions the
+	// transactions committed, all since the start.
+	Commands, Published, Transactions int64
 	// Foreign counts records that cqrsflow did not write.
 	Foreign int64
 	// Jobs counts the dead-lettered events of the assigned partitions, and the dead-lettered commands for their events.
@@ -108,8 +106,6 @@ func New(cfg Config) (*Reactor, error) {
 
 	r.assignments.Store(&assignments{})
 	r.views.lock = semaphore.NewWeighted(1)
-	r.mu.status.Name = cfg.Name
-	r.mu.status.Topic = r.Topic()
 	return r, nil
 }
 
@@ -255,10 +251,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 
 // fetchOffsets returns the group's committed offsets. Errors wrap event.ErrUnavailable.
 func (r *Reactor) fetchOffsets(ctx context.Context) (kadm.OffsetResponses, error) {
-	committed, err := r.admin.FetchOffsets(ctx, r.group)
-	if err == nil {
-		err = committed.Error()
-	}
+	committed, err := kafkaclient.Complete(r.admin.FetchOffsets(ctx, r.group))
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // not all brokers return this error
 		return nil, fmt.Errorf("%w: %s: committed offsets of group %s: %w", event.ErrUnavailable, r, r.group, err)
 	}

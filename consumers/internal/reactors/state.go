@@ -12,12 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// reactorState is the value of a reactor's state record (docs/format/dead-letters.md). There is one such record for
+// reactorState is the value of a reactor's state record (FORMAT.md). There is one such record for
 // each log that the reactor reads.
 //
 // Kafka deletes the offsets of a group that has had no members for a week, but it keeps this record. So the record
@@ -117,10 +118,7 @@ func (r *Reactor) readStates(ctx context.Context) (map[string]reactorState, erro
 // Admin of cfg are used.
 func readLogStates(ctx context.Context, cfg Config, log string) (map[string]reactorState, error) {
 	topic := topology.TopicsOf(cfg.Prefix, log).DeadLetters
-	ends, err := kadm.NewClient(cfg.Admin).ListCommittedOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := kafkaclient.Complete(kadm.NewClient(cfg.Admin).ListCommittedOffsets(ctx, topic))
 	if err != nil {
 		return nil, fmt.Errorf("%w: read the states of reactors: %w", event.ErrUnavailable, err)
 	}

@@ -36,8 +36,9 @@ type Config struct {
 	ActiveVersionTimeout time.Duration
 }
 
-// Driver runs a projection in one process, with a runner for each version that the process updates. Create it with New.
-// Its methods are safe for concurrent use.
+// Driver runs a projection in one process, with a runner for each version that the process updates. It has one
+// goroutine, and starts two more for each version, which run its runner and its indexer. Create it with New. Its
+// methods are safe for concurrent use.
 type Driver struct {
 	cfg Config
 	log *slog.Logger
@@ -84,11 +85,7 @@ type versionRunner struct {
 func New(cfg Config) (*Driver, error) {
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
 	cfg.ActiveVersionTimeout = cmp.Or(cfg.ActiveVersionTimeout, time.Minute)
-	log := cfg.Runner.Logger
-	if log == nil {
-		log = slog.Default()
-	}
-
+	log := cmp.Or(cfg.Runner.Logger, slog.Default())
 	switch {
 	case cfg.Runner.Name == "", cfg.Store == nil, cfg.Admin == nil:
 		return nil, fmt.Errorf("%w: driver of projection %q: Runner.Name, Store and Admin must be set",

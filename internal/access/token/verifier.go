@@ -17,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
@@ -41,7 +42,7 @@ func (s *KeySet) Key(_ context.Context, id string) (crypto.PublicKey, error) {
 		return key, nil
 	}
 
-	return nil, fmt.Errorf("%w: no key %q", event.ErrNotFound, truncate(id))
+	return nil, fmt.Errorf("%w: no key %q", event.ErrNotFound, bounded.Clip(id))
 }
 
 // Key implements Source.
@@ -65,7 +66,7 @@ type VerifierConfig struct {
 type Verifier struct {
 	issuers  map[string]trustedIssuer
 	now      func() time.Time
-	verified verifiedTokens
+	verified *verifiedTokens
 }
 
 // trustedIssuer is an issuer whose tokens are accepted.
@@ -77,7 +78,7 @@ type trustedIssuer struct {
 
 // NewVerifier validates the configuration and returns a Verifier. Errors wrap event.ErrConfig.
 func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
-	v := &Verifier{issuers: map[string]trustedIssuer{}, now: cfg.Now}
+	v := &Verifier{verified: newVerifiedTokens(), issuers: map[string]trustedIssuer{}, now: cfg.Now}
 	if v.now == nil {
 		v.now = time.Now
 	}
@@ -109,7 +110,7 @@ func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 // The signature of a token is checked only once, but its expiry and its key are checked at each call.
 func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error) {
 	hash := sha256.Sum256([]byte(token.Reveal()))
-	if known := v.verified.get(hash); known != nil && known.isValidAt(v.now()) {
+	if known, ok := v.verified.Get(hash); ok && known.isValidAt(v.now()) {
 		key, err := v.findKey(ctx, known.claims.Issuer, known.keyID)
 		if err != nil {
 			return Claims{}, err
@@ -124,7 +125,7 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 		return Claims{}, err
 	}
 
-	v.verified.put(hash, verified)
+	v.verified.Add(hash, verified)
 	return verified.claims.clone(), nil
 }
 
@@ -133,7 +134,7 @@ func (v *Verifier) findKey(ctx context.Context, issuer, id string) (crypto.Publi
 	key, err := v.issuers[issuer].keys.Key(ctx, id)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
-		return nil, reject("%s has no key %q", issuer, truncate(id))
+		return nil, reject("%s has no key %q", issuer, bounded.Clip(id))
 	case err != nil:
 		return nil, fmt.Errorf("key of an access token: %w", err)
 	}
@@ -151,7 +152,7 @@ func (v *Verifier) parse(ctx context.Context, token string) (*verifiedToken, err
 	issuerName, _ := rawClaims["iss"].(string) // not verified yet: it only selects the keys
 	issuer, ok := v.issuers[issuerName]
 	if !ok {
-		return nil, fmt.Errorf("%w: %w: %q", ErrRejected, authn.ErrUnknownIssuer, truncate(issuerName))
+		return nil, fmt.Errorf("%w: %w: %q", ErrRejected, authn.ErrUnknownIssuer, bounded.Clip(issuerName))
 	}
 
 	key, err := v.findKey(ctx, issuerName, head.KeyID)
@@ -317,14 +318,4 @@ func isInvalidTokenChar(r rune) bool {
 // reject returns an error that wraps ErrRejected, with a reason that the client may learn.
 func reject(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrRejected, authn.Reason(fmt.Sprintf(format, args...)))
-}
-
-// truncate shortens untrusted text for an error message.
-func truncate(s string) string {
-	const maxBytes = 64
-	if len(s) > maxBytes {
-		return s[:maxBytes] + "…"
-	}
-
-	return s
 }

@@ -1,5 +1,13 @@
 // Package scaffold implements the init subcommand, which writes a new Go module with an aggregate, its tests and a
 // program. The files are generated from the template directory.
+//
+// The module has air as a Go tool, which restarts `dev` after each edit. A watcher of our own would have to handle the
+// ways in which editors save files on each operating system. air adds many modules to the application's go.mod, but
+// none of them is linked into the application.
+//
+// The module also has the file of cqrsflowtest.GoldenVersions, because nothing else would remind a team to create it
+// before the first deployment, and a test with golden states, because `dev` does not demand the new version that
+// production needs.
 package scaffold
 
 import (
@@ -36,9 +44,8 @@ var templates embed.FS
 
 // Part adds the init subcommand.
 func Part() cqrsflow.Part {
-	return program.FeaturePart(program.Feature{Name: "init", Commands: func(*program.Program) []program.Command {
-		return []program.Command{Command()}
-	}})
+	commands := func(*program.Program) []program.Command { return []program.Command{Command()} }
+	return program.FeaturePart(program.Feature{Name: "init", CommandLine: program.CommandLineHooks{Commands: commands}})
 }
 
 // Command returns the init subcommand. It needs no program.

@@ -1,4 +1,6 @@
-// Package edits adapts the data of `cqrsflow dev` to a program that has been edited (docs/adr/0069).
+// Package edits adapts the data of `cqrsflow dev` to a program that has been edited. The checks that protect production
+// would stop `dev` after most edits of a schema, and comparing schemas would miss changed handlers. So the computed
+// data is discarded, and the roles start as usual, without a mode for development.
 //
 // # Steps
 //
@@ -37,7 +39,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/safefile"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/evolution"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -177,13 +178,7 @@ func (d *editor) discard(ctx context.Context) (notes []string, err error) {
 
 // newClient returns a client of the embedded Kafka that writes each record to the partition that the record names.
 func (d *dev) newClient(more ...kgo.Opt) (*kgo.Client, error) {
-	options, err := d.Settings.Kafka.Options()
-	if err != nil {
-		return nil, err
-	}
-
-	options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	return kafkaclient.New(append(options, more...)...)
+	return d.Settings.Kafka.NewClient(append(more, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 }
 
 func (d *dev) pathOf(file string) string {
