@@ -25,6 +25,7 @@ func TestConsoleWithTwoProcesses(t *testing.T) {
 			test(sub, s)
 		})
 	}
+	step("a pause before the first event", testEarlyPauseInConsole)
 	step("a seek executes its plan", testSeekInConsole)
 	step("a rebuild waits, is cancelled, and finishes", testRebuildInConsole)
 	step("refusals", testRefusalsInConsole)
@@ -38,6 +39,12 @@ func (s *consoleSystem) placeAndPay(orders ...string) {
 		s.command("orders/"+order+"/place", placeByAda)
 		s.command("orders/"+order+"/pay", "{}")
 	}
+}
+
+func testEarlyPauseInConsole(t *testing.T, s *consoleSystem) {
+	paused := s.pause("customers")
+	assert.Contains(t, paused.text(), "Consumer lag 0")
+	s.submit(paused, `id="resume"`)
 }
 
 func testSeekInConsole(t *testing.T, s *consoleSystem) {

@@ -185,7 +185,7 @@ func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *ope
 	}
 
 	// A subscriber without any checkpoint has yet to decide where it begins.
-	if len(byTopic) > 0 || (status.Running && status.Version > 0) {
+	if len(byTopic) > 0 || (status.Version > 0 && (status.Running || m.IsPaused(s.Name()))) {
 		err = cmp.Or(err, s.addUnreadPartitions(ctx, m, status.Group, byTopic))
 	}
 
