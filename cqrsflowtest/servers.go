@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -42,7 +43,8 @@ type Servers struct {
 // Start of package cqrsflowtest/containers, or a function that returns the addresses of servers that already run.
 //
 // The system gets a random prefix ([System.Prefix]), so several packages can share the servers. After the tests, MainOn
-// removes the topics, consumer groups, schemas and indexes with that prefix, and nothing else.
+// removes the topics, consumer groups, schemas and indexes with that prefix, and nothing else. A run that is killed
+// cannot clean up, and leaves names that begin with "test".
 func MainOn(m *testing.M, start func(context.Context) (Servers, error), c cqrsflow.Config, parts ...cqrsflow.Part) {
 	current.startServers = start
 	Main(m, c, parts...)
@@ -95,7 +97,7 @@ func (s *System) releaseServers() (err error) {
 }
 
 func (s *System) deleteFromKafka(ctx context.Context) error {
-	client, err := s.newKafkaClient()
+	client, err := s.settings.Kafka.NewClient(kgo.ProducerLinger(0))
 	if err != nil {
 		return err
 	}

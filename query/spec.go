@@ -31,7 +31,10 @@ type Spec[T any] struct {
 	// some rows, and the scope does not restrict a statement, the query fails with status 500.
 	//
 	// Callers do not get the rows that they may see only because of other relations. If no rows remain for a caller,
-	// the query is denied.
+	// the query is denied. So a query without Relations is only for callers who may see all rows.
+	//
+	// Policies for a custom projection can use the relations that its queries name. Such a relation has one user,
+	// unless an aggregate declares a relation of the same name with several users.
 	Relations map[string]string
 	// Public lets callers without a login reach the query, also as a live query. The default is
 	// false. A policy must still permit "<model>.read" to any principal or to Anonymous; otherwise these callers get
@@ -75,6 +78,19 @@ type Request struct {
 	// caller, so it is safe to add to a statement that runs in Tx:
 	//
 	//	`SELECT id FROM parcels WHERE depot = $1 AND ` + r.Scope
+	//
+	// If the caller may see only some rows, the query fails with status 500 in these cases:
+	//
+	//   - A statement lacks the scope, even if it only reads by the IDs that an earlier statement has returned.
+	//   - An OR bypasses the scope, as in "WHERE a OR b AND scope". Write "WHERE (a OR b) AND scope".
+	//   - The scope is negated, or is only in the ON clause of an outer join, which keeps the rows that do not match.
+	//   - A part of a UNION lacks the scope.
+	//   - A join, a subquery or a window function reads other rows of the view to which the scope applies.
+	//   - A statement returns rows of another view that it does not look up by a column of the restricted rows, as in
+	//     "JOIN scans ON scans.parcel = $1". Write "JOIN scans ON scans.parcel = parcels.id".
+	//   - A statement reads the tables behind the views, or the handler calls Tx.Conn.
+	//
+	// The check reads the text of a statement. It does not look into views or functions that you have created.
 	Scope string
 	// Path contains the variables of the path, by name.
 	Path map[string]string

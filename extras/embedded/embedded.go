@@ -29,7 +29,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
@@ -49,16 +48,15 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is like the function Part, but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return program.FeaturePart(program.Feature{
-		Name:            "embedded",
-		Servers:         prepare,
-		Open:            open,
-		Offline:         startOfflineKafka,
-		OfflinePostgres: startOfflinePostgres,
+		Name:    "embedded",
+		Prepare: prepare,
+		Open:    open,
 		Settings: config.Section{
 			Title:  "Embedded servers",
 			About:  "Kafka and PostgreSQL inside the process (embedded.Part), as in 'cqrsflow dev'.",
 			Struct: c,
 		},
+		Embedded: program.EmbeddedHooks{StartKafka: startOfflineKafka, StartPostgres: startOfflinePostgres},
 	})
 }
 
@@ -69,7 +67,7 @@ type servers struct {
 	kafkaListener net.Listener
 }
 
-// prepare implements program.Feature.Servers.
+// prepare implements program.Feature.Prepare.
 func prepare(prog *program.Program, host *process.Host) (program.StartServers, error) {
 	if host.Embedding == nil {
 		return nil, nil
@@ -236,11 +234,11 @@ func (s *servers) resetFeatures(ctx context.Context, prog *program.Program) erro
 	}()
 
 	for _, feature := range prog.Features {
-		if feature.Reset == nil {
+		if feature.Embedded.Reset == nil {
 			continue
 		}
 
-		if err := feature.Reset(ctx, s.Settings); err != nil {
+		if err := feature.Embedded.Reset(ctx, s.Settings); err != nil {
 			return err
 		}
 	}
@@ -251,12 +249,7 @@ func (s *servers) resetFeatures(ctx context.Context, prog *program.Program) erro
 // checkPrefix returns an error if all topics have another prefix. The read models in the same data directory were
 // built from those topics, so their log would appear to be lost.
 func checkPrefix(ctx context.Context, cfg *config.Settings) error {
-	opts, err := cfg.Kafka.Options()
-	if err != nil {
-		return err
-	}
-
-	client, err := kafkaclient.New(opts...)
+	client, err := cfg.Kafka.NewClient()
 	if err != nil {
 		return err
 	}

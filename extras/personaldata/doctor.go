@@ -9,7 +9,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -19,7 +18,7 @@ import (
 // that was restored, or that has failed over to a lagging standby, lacks the most recent keys.
 const recentOffsets = 1000
 
-// doctor implements program.Feature.Doctor.
+// doctor implements program.CommandLineHooks.Doctor.
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	// The general checks report missing settings.
 	isConfigured := settings.Has("postgres.url") && settings.Has(keystore.KeysSetting)
@@ -98,7 +97,7 @@ func checkRecentEvents(
 		return nil
 	}
 
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return err
 	}

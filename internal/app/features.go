@@ -10,7 +10,6 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -19,29 +18,17 @@ import (
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
-// preflight returns the mistakes that the features find without a server.
-func preflight(prog *program.Program, settings *config.Settings) (err error) {
-	for _, feature := range prog.Features {
-		if feature.Preflight != nil {
-			err = errors.Join(err, feature.Preflight(prog, settings))
-		}
-	}
-
-	return err
-}
-
 // servers start the servers that features provide.
 type servers []program.StartServers
 
-// prepareServers lets the features open the ports of their servers. It continues after an error, and returns all
-// errors.
-func prepareServers(prog *program.Program, host *process.Host) (all servers, err error) {
+// prepareFeatures calls Feature.Prepare. It continues after an error, and returns all errors.
+func prepareFeatures(prog *program.Program, host *process.Host) (all servers, err error) {
 	for _, feature := range prog.Features {
-		if feature.Servers == nil {
+		if feature.Prepare == nil {
 			continue
 		}
 
-		start, featureErr := feature.Servers(prog, host)
+		start, featureErr := feature.Prepare(prog, host)
 		err = errors.Join(err, featureErr)
 		if start != nil {
 			all = append(all, start)
@@ -149,13 +136,13 @@ func (f *features) searcher(store *consumerserver.Store) reads.Searcher {
 // served is the sum of the features' program.Served.
 type served struct {
 	api       api.Extensions
-	backends  []program.Backend
+	backends  map[string]http.Handler
 	finishers []func(context.Context) ([]string, error)
 }
 
 // serve starts the work of the features. It runs their consumers, and adds their handlers to the operations port.
 func (f *features) serve(ctx context.Context, services *program.Services) (served, error) {
-	var all served
+	all := served{backends: map[string]http.Handler{}}
 	for _, extension := range f.extensions {
 		if extension.Serve == nil {
 			continue
@@ -172,10 +159,7 @@ func (f *features) serve(ctx context.Context, services *program.Services) (serve
 		}
 
 		all.api.Add(added.API)
-		if added.Backend != nil {
-			all.backends = append(all.backends, *added.Backend)
-		}
-
+		maps.Copy(all.backends, added.Backends)
 		if added.Finish != nil {
 			all.finishers = append(all.finishers, added.Finish)
 		}
@@ -187,15 +171,15 @@ func (f *features) serve(ctx context.Context, services *program.Services) (serve
 // front returns the handler of the public port: that of the gateway, or one that passes requests directly to the
 // backends.
 func (f *features) front(
-	ctx context.Context, services *program.Services, backends []program.Backend,
+	ctx context.Context, services *program.Services, backends map[string]http.Handler,
 ) (http.Handler, error) {
 	for _, extension := range f.extensions {
 		if extension.Front != nil {
 			return retry(ctx, services.Env, func() (http.Handler, error) {
-				return extension.Front(services, handlersOf(backends))
+				return extension.Front(services, backends)
 			})
 		}
 	}
 
-	return withoutGateway(services.Env, backends)
+	return withoutGateway(services, backends)
 }

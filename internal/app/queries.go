@@ -49,7 +49,7 @@ func (a *App) lazyQueries(
 			return nil, err
 		}
 
-		cfg := a.queryConfig(env, pool, features.vault)
+		cfg := a.queryConfig(env.Guard, pool, features.vault)
 		cfg.Models = slices.Concat(features.models, cfg.Models)
 		cfg.Searcher = searcher
 		if env.Has(config.RoleAPI) {
@@ -67,7 +67,7 @@ func (a *App) lazyQueries(
 }
 
 // queryConfig returns the configuration of the query service, without the additions of features and of the role "api".
-func (a *App) queryConfig(env *process.Env, pool pg.DB, cipher personal.Cipher) queryserver.Config {
+func (a *App) queryConfig(guard *access.Guard, pool pg.DB, cipher personal.Cipher) queryserver.Config {
 	return queryserver.Config{
 		Aggregates: a.program.Open(),
 		Lists:      a.program.Lists,
@@ -75,33 +75,33 @@ func (a *App) queryConfig(env *process.Env, pool pg.DB, cipher personal.Cipher) 
 		Indexes:    a.program.IndexModels(),
 		Queries:    a.program.Queries,
 		Pool:       pool,
-		Direct:     env.Settings.Postgres.Direct(),
+		Direct:     a.settings.Postgres.Direct(),
 		Cipher:     cipher,
-		Guard:      env.Guard,
-		Logger:     env.Log,
+		Guard:      guard,
+		Logger:     a.options.Logger,
 	}
 }
 
 // Reads returns the service that runs queries from Go, and the context for those queries. That context always has a
 // principal. Reads waits until the App has started.
 func (a *App) Reads(ctx context.Context) (*queryserver.Service, context.Context, error) {
-	system, ctx, err := a.beginRead(ctx)
+	stages, ctx, err := a.beginRead(ctx)
 	if err != nil {
 		return nil, ctx, err
 	}
 
-	service, err := system.Queries()
+	service, err := stages.queries()
 	return service, ctx, err
 }
 
 // beginRead checks the caller of a read, and waits until the App has started.
-func (a *App) beginRead(ctx context.Context) (*System, context.Context, error) {
+func (a *App) beginRead(ctx context.Context) (*stages, context.Context, error) {
 	ctx, err := a.withCaller(ctx)
 	if err != nil {
 		return nil, ctx, err
 	}
 
-	system, err := a.await(ctx)
+	stages, err := a.await(ctx)
 	if err != nil {
 		return nil, ctx, err
 	}
@@ -110,18 +110,18 @@ func (a *App) beginRead(ctx context.Context) (*System, context.Context, error) {
 		return nil, ctx, errNoTenants
 	}
 
-	return system, ctx, nil
+	return stages, ctx, nil
 }
 
 // Tenants returns the tenants that have rows in the list of an aggregate type. The principal in ctx must be a service
 // that may choose its tenant, and may read all rows.
 func (a *App) Tenants(ctx context.Context, aggregate string) (_ []string, err error) {
-	system, ctx, err := a.beginRead(ctx)
+	stages, ctx, err := a.beginRead(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	service, err := system.Queries()
+	service, err := stages.queries()
 	if err != nil {
 		return nil, err
 	}
@@ -133,11 +133,11 @@ func (a *App) Tenants(ctx context.Context, aggregate string) (_ []string, err er
 	}
 
 	caller := principal.FromContext(ctx)
-	if !caller.MayChooseTenant() || !system.Guard.Scope(caller, access.Read.Action(lists[i].Type)).IsAll() {
+	if !caller.MayChooseTenant() || !stages.guard.Scope(caller, access.Read.Action(lists[i].Type)).IsAll() {
 		return nil, &access.DeniedError{Detail: "You may not see this."}
 	}
 
-	pool, err := system.database()
+	pool, err := stages.database()
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,6 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
@@ -40,30 +39,28 @@ func Part(spec Spec) cqrsflow.Part {
 	}
 
 	feature := program.Feature{
-		Name:      "outbound",
-		Validate:  checkFormats,
-		Preflight: preflight,
-		Open:      open,
-		Doctor:    doctor,
-		Commands:  commands,
+		Name:        "outbound",
+		Prepare:     prepare,
+		Open:        open,
+		CommandLine: program.CommandLineHooks{Doctor: doctor, Commands: commands},
 	}
-	part := program.ItemPart(feature, spec)
+	part := program.ItemPart(feature, spec, spec.validateIn)
 	return program.WithEntry(part, program.Entry{Outbound: definition, Err: spec.validate()})
 }
 
-// preflight implements program.Feature.Preflight.
-func preflight(prog *program.Program, settings *config.Settings) error {
+// prepare implements program.Feature.Prepare.
+func prepare(prog *program.Program, host *process.Host) (program.StartServers, error) {
 	for _, spec := range program.Items[Spec](prog) {
-		if err := spec.checkForeign(settings.General.Prefix); err != nil {
-			return err
+		if err := spec.checkForeign(host.Settings.General.Prefix); err != nil {
+			return nil, err
 		}
 
 		if err := spec.checkRules(); err != nil {
-			return err
+			return nil, err
 		}
 	}
 
-	return nil
+	return nil, nil
 }
 
 // open adds the outbound topics to the AsyncAPI document, and creates them in an embedded Kafka. The role "react" runs
@@ -150,7 +147,7 @@ func doctor(ctx context.Context, prog *program.Program, settings *config.Setting
 	}
 
 	diagnosis := program.Diagnosis{Subject: "outbound topics"}
-	client, err := cmdline.Kafka(settings)
+	client, err := settings.Kafka.NewClient()
 	if err != nil {
 		return diagnosis, err
 	}

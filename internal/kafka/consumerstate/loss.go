@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// A loss can take away the evidence that work has been done. So it pauses all consumers with effects (docs/adr/0073).
+// A loss can take away the evidence that work has been done. So it pauses all consumers with effects (ADR 73).
 
 // AfterLoss returns a copy of pauses in which the named consumers are paused because of a loss. loss is a clause, such
 // as "PostgreSQL was lost".
