@@ -117,7 +117,8 @@ func (s *consoleSystem) request(method, address string, form url.Values) console
 	s.t.Helper()
 	s.requests++
 	front := s.fronts[s.requests%len(s.fronts)]
-	request, err := http.NewRequestWithContext(s.t.Context(), method, front.API+address, strings.NewReader(form.Encode()))
+	encoded := strings.NewReader(form.Encode())
+	request, err := http.NewRequestWithContext(s.t.Context(), method, front.API+address, encoded)
 	require.NoError(s.t, err)
 	if method == http.MethodPost {
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")

@@ -180,7 +180,9 @@ func TestASeekExecutesOnlyTheConfirmedPlan(t *testing.T) {
 	s.functions.behave(projection.name, succeed)
 	s.functions.behave("dead", deadLetter)
 	s.feed("dead")
-	forEach(t, immovable, func(t *testing.T, c consumer) { s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter) })
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+	})
 	s.pauseAll()
 
 	var confirmations sync.Map

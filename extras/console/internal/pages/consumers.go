@@ -164,6 +164,7 @@ func (c *call) consumerPage() error {
 		data.IsSizeUnknown = ignoreRejection(err) != nil
 	}
 
-	done := found.confirmation(c.r.URL.Query())
-	return c.render("consumer", page{Title: found.Name, Active: "consumers", Live: liveInterval, Done: done, Data: data})
+	result := page{Title: found.Name, Active: "consumers", Live: liveInterval, Data: data}
+	result.Done = found.confirmation(c.r.URL.Query())
+	return c.render("consumer", result)
 }

@@ -43,7 +43,8 @@ func (c *call) experiments() error {
 	}
 
 	data.Pager = c.pagerOf("/experiments", nil, data.Cursor)
-	return c.render("experiments", page{Title: "Experiments", Active: "experiments", Live: experimentRefresh, Data: data})
+	result := page{Title: "Experiments", Active: "experiments", Live: experimentRefresh, Data: data}
+	return c.render("experiments", result)
 }
 
 // results are an experiment's results, as the API returns them.

@@ -45,7 +45,7 @@ func (c *call) find() error {
 	data := &findData{Text: text}
 	streamExists := make([]bool, len(known.Aggregates))
 	lists := make([]*listData, len(known.Aggregates))
-	// The first searches look for related events and commands, and for users. The loop adds those in each aggregate type.
+	// The first searches look for related events and for users. The loop adds those in each aggregate type.
 	searches := []func(*call) error{func(c *call) error {
 		var found struct {
 			Items    []struct{}

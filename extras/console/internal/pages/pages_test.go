@@ -506,7 +506,8 @@ func TestPipeline(t *testing.T) {
 	}
 
 	b.api.responses["/v1/pipeline/orders/rebuild"] = `{"version":2}`
-	if p := b.post("/console/pipeline/orders/rebuild", nil); p.to() != "/console/pipeline/orders?done=rebuild&version=2" {
+	p := b.post("/console/pipeline/orders/rebuild", nil)
+	if p.to() != "/console/pipeline/orders?done=rebuild&version=2" {
 		t.Errorf("rebuilding: %+v", p)
 	}
 }

@@ -25,7 +25,8 @@ func (r streamRef) CommandPath(commandID string) string {
 		return ""
 	}
 
-	return pageAddress("/outcomes/"+r.address.Aggregate+"/"+string(r.address.Stream), url.Values{"command": {commandID}})
+	path := "/outcomes/" + r.address.Aggregate + "/" + string(r.address.Stream)
+	return pageAddress(path, url.Values{"command": {commandID}})
 }
 
 // refTo returns the reference to a stream. Its page needs a valid ID, a type that the API serves, and the user's
@@ -52,7 +53,8 @@ func (c *call) refTo(address event.Address) streamRef {
 // refToRefused returns the reference to the target of a refused command. It has no page if the command's key is
 // malformed, or names a tenant without proof.
 func (c *call) refToRefused(refusal api.Refusal) streamRef {
-	address := event.Address{Tenant: refusal.Tenant, Aggregate: refusal.Aggregate, Stream: event.StreamID(refusal.Stream)}
+	id := event.StreamID(refusal.Stream)
+	address := event.Address{Tenant: refusal.Tenant, Aggregate: refusal.Aggregate, Stream: id}
 	if ref := c.refTo(address); ref.Path != "" && refusal.ClaimedTenant == "" {
 		return ref
 	}
