@@ -52,13 +52,24 @@ func (g *Guard) RequireScope(ctx context.Context, origin Origin, action string) 
 func (g *Guard) RequireScopeOfQuery(
 	ctx context.Context, origin Origin, action string, isPublic bool,
 ) (policy.Scope, error) {
+	scope := g.ScopeOfQuery(ctx, action, isPublic)
+	if scope.IsNone() {
+		return scope, g.DenyByPolicy(ctx, origin, action)
+	}
+
+	return scope, nil
+}
+
+// ScopeOfQuery returns the rows that the caller may see with a list or a custom query.
+func (g *Guard) ScopeOfQuery(ctx context.Context, action string, isPublic bool) policy.Scope {
+	caller := g.CallerFor(ctx, action)
 	if isPublic && g.HasPolicies() {
-		if scope := g.cfg.Policies.PublicScope(g.CallerFor(ctx, action), action); !scope.IsNone() {
-			return scope, nil
+		if scope := g.cfg.Policies.PublicScope(caller, action); !scope.IsNone() {
+			return scope
 		}
 	}
 
-	return g.RequireScope(ctx, origin, action)
+	return g.Scope(caller, action)
 }
 
 // CheckAllRows denies an action unless the caller may see all rows. It is for read models without relations.

@@ -19,6 +19,11 @@ const TenantParam = "tenant"
 // HasTenants reports whether any aggregate type or custom query belongs to tenants.
 func (g *Guard) HasTenants() bool { return len(g.tenantActions) > 0 }
 
+// LacksTenant reports whether an action takes place within a tenant, and the request has none.
+func (g *Guard) LacksTenant(ctx context.Context, action string) bool {
+	return g.tenantActions[action] && principal.Tenant(ctx) == ""
+}
+
 // EnterTenant checks the tenant of a request. If isRequested is true, the request explicitly selects requestedTenant.
 // Only a service may select a tenant other than its own. The returned context then contains that tenant.
 func (g *Guard) EnterTenant(

@@ -39,6 +39,9 @@ func Endpoints() (all []api.Endpoint) {
 		if strings.Contains(e.Path, "{id}") {
 			e.Params = append(slices.Clip(e.Params), api.PathParam("id", "As returned by the API."))
 		}
+		if takesIdempotencyKey(e.Method, e.Path) {
+			e.Params = append(slices.Clip(e.Params), idempotencyKeyParam)
+		}
 		if e.Request.Type != nil {
 			e.Problems = append(slices.Clip(e.Problems), api.CodeMediaType, api.CodeTooLarge)
 		}
@@ -271,6 +274,8 @@ var routes = []route{
 			"limit":  "Maximum number of users to return; 50 by default, at most 200.",
 			"cursor": "The cursor of the previous page.",
 			"email":  "Returns only the user with this e-mail address, if there is one.",
+			"q":      "Only the user with this ID, and those whose name or e-mail address contains this text.",
+			"ids":    "Only the users with these IDs, separated by commas; at most 200.",
 		}),
 		Responses: api.ReturnsExample(http.StatusOK, Users{Items: []User{exampleUser}, Roles: builtInRoles}),
 	},

@@ -1,18 +1,12 @@
 package pages
 
 import (
-	"errors"
-	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
-
-// consumersPath is the API's path of the consumers. Unlike GET /v1/pipeline, it includes the removed consumers.
-const consumersPath = "/v1/pipeline/consumers"
 
 // consumer is the status of a consumer of any kind, with the methods that the templates need.
 type consumer operator.ConsumerStatus
@@ -21,29 +15,6 @@ type consumer operator.ConsumerStatus
 func (c *consumer) Path() string { return consumerPagePath(c.Name) }
 
 func consumerPagePath(name string) string { return Root + "/pipeline/" + url.PathEscape(name) }
-
-// Health returns the condition that needs attention first: removed, paused, stopped, dead-lettered, unknown, behind,
-// waiting or fine.
-func (c *consumer) Health() string {
-	switch {
-	case c.State == operator.StateRemoved:
-		return "removed"
-	case c.Pause != nil:
-		return "paused"
-	case !c.Running, c.Problem != "":
-		return "stopped"
-	case c.DeadLettered > 0:
-		return "dead-lettered"
-	case c.Unknown != "", c.Lag == operator.Unknown:
-		return "unknown"
-	case c.Lag >= lagThreshold:
-		return "behind"
-	case c.Waiting > 0 && c.HasPosition(): // A deadline also waits for calls that have not failed.
-		return "waiting"
-	}
-
-	return "fine"
-}
 
 // Role returns the role of the processes that run the consumer.
 func (c *consumer) Role() string {
@@ -111,41 +82,62 @@ func (c *consumer) Percent() int64 {
 	return 100 * c.Rebuild.Done / c.Rebuild.Total
 }
 
-// consumerList is the API's response to a GET of consumersPath.
-type consumerList struct {
+// asConsumers gives statuses the methods that the templates need.
+func asConsumers(statuses []operator.ConsumerStatus) []*consumer {
+	consumers := make([]*consumer, len(statuses))
+	for i := range statuses {
+		consumers[i] = (*consumer)(&statuses[i])
+	}
+
+	return consumers
+}
+
+// consumerNamed returns the consumer with a name, or nil.
+func consumerNamed(statuses []operator.ConsumerStatus, name string) *consumer {
+	i := slices.IndexFunc(statuses, func(status operator.ConsumerStatus) bool { return status.Name == name })
+	if i < 0 {
+		return nil
+	}
+
+	return (*consumer)(&statuses[i])
+}
+
+// consumersData is the data of the list of consumers.
+type consumersData struct {
 	Items   []*consumer
 	Unknown string
 }
 
 // consumers shows the consumers of all kinds.
 func (c *call) consumers() error {
-	var list consumerList
-	if err := c.get(consumersPath, &list); err != nil {
+	list, err := callVerb(c, operatorapi.ListConsumers, operator.ListRequest{})
+	if err != nil {
 		return err
 	}
 
+	data := consumersData{Items: asConsumers(list.Items), Unknown: list.Unknown}
 	const refreshSeconds = 10 // The API does not cache this list, and reads all dead letters of reactors for it.
-	return c.render("consumers", page{Title: "Consumers", Active: "consumers", Live: refreshSeconds, Data: list})
+	return c.render("consumers", page{Title: "Consumers", Active: "consumers", Live: refreshSeconds, Data: data})
 }
 
 // findConsumer returns the consumer in the request's path. It tries the status of the pipeline first, because that
 // status is cached and contains the rates.
 func (c *call) findConsumer() (*consumer, error) {
 	name := c.r.PathValue("name")
-	var status pipeline
-	if err := c.get("/v1/pipeline", &status); err != nil {
+	status, err := callVerb(c, operatorapi.Status, operatorapi.None{})
+	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(status.Consumers, func(c consumer) bool { return c.Name == name }); i >= 0 {
-		return &status.Consumers[i], nil
+	if found := consumerNamed(status.Consumers, name); found != nil {
+		return found, nil
 	}
 
-	var list consumerList
-	if err := c.get(consumersPath, &list); err != nil {
+	list, err := callVerb(c, operatorapi.ListConsumers, operator.ListRequest{}) // It also has the removed consumers.
+	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(list.Items, func(c *consumer) bool { return c.Name == name }); i >= 0 {
-		return list.Items[i], nil
+	if found := consumerNamed(list.Items, name); found != nil {
+		return found, nil
 	}
 
 	return nil, notFound("There is no consumer with this name.")
@@ -168,89 +160,11 @@ func (c *call) consumerPage() error {
 
 	data := &consumerData{consumer: found}
 	if found.Rebuildable && found.Version > 0 {
-		path := operatorapi.Prefix + "/" + url.PathEscape(found.Name) + "/size"
-		data.IsSizeUnknown = ignoreRejection(c.getOptional(path, &data.Size)) != nil
+		data.Size, err = callOptional(c, operatorapi.Size, operator.VersionRequest{Projection: found.Name})
+		data.IsSizeUnknown = ignoreRejection(err) != nil
 	}
 
-	return c.render("consumer", page{Title: found.Name, Active: "consumers", Live: liveInterval, Data: data})
-}
-
-// consumerActions has the form fields that each action passes to the API.
-var consumerActions = map[string][]string{
-	"rebuild": nil,
-	"pause":   {"reason"},
-	"resume":  {"yes"},
-	"forget":  {"yes"},
-}
-
-// changeConsumer carries out one of consumerActions.
-func (c *call) changeConsumer() error {
-	name, action := c.r.PathValue("name"), c.r.PathValue("action")
-	fields, exists := consumerActions[action]
-	if !exists {
-		return notFound("This action does not exist.")
-	}
-
-	next := consumerPagePath(name) + "?done=" + action
-	if action == "forget" {
-		if c.r.PostForm.Get("confirm") != name {
-			return badRequest("To forget the consumer, type its name. Nothing was changed.")
-		}
-
-		c.r.PostForm.Set("yes", "true") // the typed name is the confirmation
-		next = Root + "/consumers?done=forget-consumer"
-	}
-
-	if err := c.postToConsumer(action, fields, nil); err != nil {
-		return err
-	}
-
-	return c.redirect(next)
-}
-
-// postToConsumer requests an action for the consumer in the request's path, with some fields of the parsed form.
-func (c *call) postToConsumer(action string, fields []string, out any) error {
-	query := url.Values{}
-	for _, field := range fields {
-		if value := strings.TrimSpace(c.r.PostForm.Get(field)); value != "" {
-			query.Set(field, value)
-		}
-	}
-
-	path := "/v1/pipeline/" + url.PathEscape(c.r.PathValue("name")) + "/" + action + "?" + query.Encode()
-	_, err := c.requestAsUser(http.MethodPost, strings.TrimSuffix(path, "?"), nil, out)
-	return err
-}
-
-// seekData is the data of the page that moves a consumer.
-type seekData struct {
-	Consumer *consumer
-	To       string
-	All      bool
-	// Plan is nil before the form is sent, and if there is a Problem.
-	Plan    *operator.SeekPlan
-	Problem *problem
-}
-
-// seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the
-// field "yes", with which the API executes the plan.
-func (c *call) seek() error {
-	found, err := c.findConsumer()
-	if err != nil {
-		return err
-	}
-
-	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.r.PostForm.Get("all") == "true"}
-	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
-	if c.r.Method == http.MethodPost {
-		err := c.postToConsumer("seek", []string{"to", "all", "yes", "repeatRejected"}, &data.Plan)
-		if ignoreRejection(err) != nil {
-			return err
-		}
-		if errors.As(err, &data.Problem) {
-			result.Status = data.Problem.Status
-		}
-	}
-
-	return c.render("seek", result)
+	result := page{Title: found.Name, Active: "consumers", Live: liveInterval, Data: data}
+	result.Done = found.confirmation(c.r.URL.Query())
+	return c.render("consumer", result)
 }

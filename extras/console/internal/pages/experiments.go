@@ -1,14 +1,23 @@
 package pages
 
 import (
-	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html/template"
 	"net/url"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/svgchart"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+)
+
+const (
+	// experimentAggregate is the type of the streams of experiments, and experimentsConsumer is their read model.
+	experimentAggregate = "experiment"
+	experimentsConsumer = "experiments"
+	// experimentRefresh is the time between two refreshes, in seconds. Each one computes the results anew.
+	experimentRefresh = 5
 )
 
 // listedExperiment is an experiment in the list.
@@ -18,18 +27,24 @@ type listedExperiment struct {
 	StartedAt  *time.Time
 }
 
+// experimentsData is the data of the list of experiments.
+type experimentsData struct {
+	Items  []listedExperiment
+	Cursor string
+	Pager  pager
+	Delay  *delay
+}
+
 // experiments shows the list of experiments.
 func (c *call) experiments() error {
-	items, next, err := getPage[listedExperiment](c, "/experiments", c.pageQuery())
-	if err != nil {
+	data := &experimentsData{Delay: c.delayOf(experimentsConsumer)}
+	if err := c.get("/v1/experiments?"+c.pageQuery(nil).Encode(), data); err != nil {
 		return err
 	}
 
-	return c.render("experiments", page{
-		Title:  "Experiments",
-		Active: "experiments",
-		Data:   map[string]any{"Items": items, "Next": next},
-	})
+	data.Pager = c.pagerOf("/experiments", nil, data.Cursor)
+	result := page{Title: "Experiments", Active: "experiments", Live: experimentRefresh, Data: data}
+	return c.render("experiments", result)
 }
 
 // results are an experiment's results, as the API returns them.
@@ -81,13 +96,41 @@ func (r *results) Chart() template.HTML {
 		})
 }
 
+// experimentData is the data of an experiment's page.
+type experimentData struct {
+	results
+	Delay *delay
+}
+
+// experimentCommand is a button that leads to the form of a command.
+type experimentCommand struct{ Name, Label string }
+
+// Commands returns the commands that the experiment's status allows.
+func (d *experimentData) Commands() []experimentCommand {
+	return map[string][]experimentCommand{
+		"defined": {{"start", "Start"}, {"define", "Replace the plan"}},
+		"running": {{"widen", "Widen"}, {"stop", "Stop"}},
+	}[d.Status]
+}
+
 // experiment shows an experiment's results, or its plan if it has not started.
 func (c *call) experiment() error {
-	r := &results{}
-	if err := c.get("/v1/experiments/"+url.PathEscape(c.r.PathValue("id"))+"/results", r); err != nil {
+	id := c.r.PathValue("id")
+	data := &experimentData{Delay: c.delayOf(experimentsConsumer)}
+	result := page{Title: experimentAggregate + "/" + id, Active: "experiments", Live: experimentRefresh, Data: data}
+	sent := c.confirmation()
+	if sent != nil {
+		result.Done = sent.text
+	}
+
+	err := c.get("/v1/experiments/"+url.PathEscape(id)+"/results", &data.results)
+	if failure, _ := errors.AsType[*api.Problem](err); sent.isUnread(failure) {
+		return c.render("unread", result)
+	}
+	if err != nil {
 		return err
 	}
 
-	r.Experiment = cmp.Or(r.Experiment, c.r.PathValue("id"))
-	return c.render("experiment", page{Title: "experiment/" + r.Experiment, Active: "experiments", Data: r})
+	data.Experiment = id
+	return c.render("experiment", result)
 }

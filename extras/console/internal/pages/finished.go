@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/url"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -12,7 +14,8 @@ type finishedData struct {
 	jobs.FinishedPage
 	// Filter contains the page's filters that are not empty.
 	Filter  url.Values
-	Problem *problem
+	Pager   pager
+	Problem *api.Problem
 }
 
 // Link returns the address of a page with the same filter. pairs are the names and values of further parameters.
@@ -26,7 +29,7 @@ func (c *call) finishedPage() error {
 	result := page{Title: "Finished jobs", Active: "jobs", Data: data}
 
 	var err error
-	data.FinishedPage, err = c.listFinished(data.Filter, jobs.DefaultLimit, c.r.URL.Query().Get("cursor"))
+	data.FinishedPage, err = c.listFinished(data.Filter, jobs.DefaultLimit, c.cursor())
 	if ignoreRejection(err) != nil {
 		return err
 	}
@@ -34,16 +37,25 @@ func (c *call) finishedPage() error {
 		result.Status = data.Problem.Status
 	}
 
+	data.Pager = c.pagerOf("/jobs/finished", data.Filter, data.Cursor)
 	return c.render("finished", result)
 }
 
 // listFinished requests a page of the finished jobs that a filter selects.
-func (c *call) listFinished(filter url.Values, limit int, cursor string) (list jobs.FinishedPage, _ error) {
-	query, err := c.jobsQuery(filter, limit, cursor)
+func (c *call) listFinished(filter url.Values, limit int, cursor string) (jobs.FinishedPage, error) {
+	from, before, err := c.periodOf(filter)
 	if err != nil {
-		return list, err
+		return jobs.FinishedPage{}, err
 	}
 
-	err = c.get(jobsPath+"/finished?"+query.Encode(), &list)
-	return list, err
+	return callVerb(c, operatorapi.ListFinishedJobs, jobs.FinishedRequest{
+		ID:       jobs.ID(filter.Get("id")),
+		Consumer: filter.Get("consumer"),
+		Tenant:   filter.Get("tenant"),
+		Stream:   filter.Get("stream"),
+		From:     from,
+		Before:   before,
+		Limit:    limit,
+		Cursor:   cursor,
+	})
 }

@@ -8,17 +8,11 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
-
-// pipeline is the API's response to GET /v1/pipeline.
-type pipeline struct {
-	Time       time.Time
-	Aggregates []flow
-	Consumers  []consumer
-}
 
 // flow contains the statistics of command processing for one aggregate type.
 type flow operator.AggregateFlow
@@ -82,8 +76,10 @@ type homeData struct {
 	Lanes    []lane
 	Inbounds []*consumer
 	Concerns []concern
-	Problem  *problem
+	Problem  *api.Problem
 	Summary  historySummary
+	// Delay is that of the history, from which the summary comes.
+	Delay *delay
 }
 
 // home shows what has happened and the status of the pipeline, and links to the application's lists and queries.
@@ -115,12 +111,12 @@ func (d *homeData) loadPipeline(c *call) error {
 		return nil
 	}
 
-	var status pipeline
-	err := c.get("/v1/pipeline", &status)
-	failure, isProblem := errors.AsType[*problem](err)
+	status, err := callVerb(c, operatorapi.Status, operatorapi.None{})
+	failure, isProblem := errors.AsType[*api.Problem](err)
 	switch {
 	case err == nil:
-		d.addLanes(&status)
+		d.addLanes(status)
+		d.Delay = delayIn(status, historyConsumer)
 	case !isProblem:
 		return err
 	// The endpoint is missing if no process with the "api" role serves it, and custom policies may forbid it.
@@ -133,13 +129,14 @@ func (d *homeData) loadPipeline(c *call) error {
 
 // addLanes groups the pipeline's status into lanes, and collects the concerns. The application's logs come before the
 // built-in ones.
-func (d *homeData) addLanes(status *pipeline) {
+func (d *homeData) addLanes(status *operator.PipelineStatus) {
+	consumers := asConsumers(status.Consumers)
 	for i := range status.Aggregates {
-		stats := &status.Aggregates[i]
+		stats := (*flow)(&status.Aggregates[i])
 		row := lane{flow: stats, CatalogEntry: d.Catalog.findAggregate(stats.Aggregate)}
-		for j := range status.Consumers {
-			if lag, isReader := status.Consumers[j].lagIn(stats.Aggregate); isReader {
-				row.Consumers = append(row.Consumers, laneConsumer{&status.Consumers[j], lag})
+		for _, reader := range consumers {
+			if lag, isReader := reader.lagIn(stats.Aggregate); isReader {
+				row.Consumers = append(row.Consumers, laneConsumer{reader, lag})
 			}
 		}
 
@@ -168,60 +165,26 @@ func (d *homeData) addLanes(status *pipeline) {
 	slices.SortStableFunc(d.Lanes, func(a, b lane) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Aggregate, a.Aggregate))
 	})
-	for i := range status.Consumers {
-		reader := &status.Consumers[i]
+	for _, reader := range consumers {
 		if reader.Inbound != nil {
 			d.Inbounds = append(d.Inbounds, reader)
 		}
 
-		text := ""
-		switch reader.Health() {
-		case "paused":
-			text = reader.Name + " is paused"
-			if reader.Pause.Reason != "" {
-				text += ": " + reader.Pause.Reason
-			}
-		case "stopped":
-			text = reader.Name + " is not running in any process"
-			if reader.Running {
-				text = withReason(reader.Name+" cannot continue", reader.Problem)
-			} else if reader.Problem != "" {
-				text = withReason(reader.Name+" cannot start", reader.Problem)
-			}
-		case "dead-lettered":
-			text = reader.Name + " has " + formatCount(reader.DeadLettered, "dead letter")
-		case "unknown":
-			text = withReason(reader.Name+" cannot be measured", reader.Unknown)
-		case "behind":
-			text = reader.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(reader.Lag)) + " records"
-			if left := reader.TimeLeft(); left != "" {
-				text += ", for another " + left
-			}
-		case "waiting":
-			text = reader.Name + " has " + formatCount(reader.Waiting, "waiting job")
-		default:
-			continue
+		if text := reader.Concern(); text != "" {
+			d.Concerns = append(d.Concerns, concern{State: reader.Health(), Text: text, Link: reader.Path()})
 		}
-
-		if len(reader.FailingKeys) > 0 {
-			text += "; its key " + reader.FailingKeys[0].Key + " is failing"
-		} else if reader.HiddenKeys > 0 {
-			text += "; one of its keys is failing"
-		}
-
-		d.Concerns = append(d.Concerns, concern{State: reader.Health(), Text: text, Link: reader.Path()})
 	}
 }
 
 // flowPage shows how commands of an aggregate type are decided.
 func (c *call) flowPage() error {
-	var all pipeline
-	if err := c.get("/v1/pipeline", &all); err != nil {
+	all, err := callVerb(c, operatorapi.Status, operatorapi.None{})
+	if err != nil {
 		return err
 	}
 
 	name := c.r.PathValue("name")
-	i := slices.IndexFunc(all.Aggregates, func(f flow) bool { return f.Aggregate == name })
+	i := slices.IndexFunc(all.Aggregates, func(f operator.AggregateFlow) bool { return f.Aggregate == name })
 	if i < 0 {
 		return notFound("This type does not exist.")
 	}
@@ -230,6 +193,6 @@ func (c *call) flowPage() error {
 		Title:  "Commands of " + name,
 		Active: "home",
 		Live:   liveInterval,
-		Data:   &all.Aggregates[i],
+		Data:   (*flow)(&all.Aggregates[i]),
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -75,7 +76,7 @@ func TestHostileContentIsText(t *testing.T) {
 		"/console/related?id=" + q, "/console/streams/order/o-1",
 		"/console/lists/order?q=" + q + "&status=" + q, "/console/", "/console/users", "/console/find?q=" + q,
 		"/console/streams/order/o-1?at=" + q, "/console/streams/order/o-1?version=" + q,
-		"/console/send?aggregate=order&command=place&id=" + q,
+		"/console/send?aggregate=order&command=place&key=k&id=" + q,
 		"/console/login?next=" + q, "/console/streams/experiment/bad",
 		"/console/streams/" + url.PathEscape(hostile) + "/x",
 	} {
@@ -168,7 +169,7 @@ func TestOnlyWhatIsPossibleIsOffered(t *testing.T) {
 	}
 
 	b.api.paths()
-	form := b.get("/console/send?aggregate=order&command=pay&id=o-1&back=yes")
+	form := b.open("/console/send?aggregate=order&command=pay&id=o-1&back=yes")
 	if requests := b.api.paths(); form.status != 200 || !strings.Contains(form.body, `name="back" value="yes"`) ||
 		len(requests) != 0 {
 		t.Errorf("%d, the API received %v", form.status, requests)
@@ -333,7 +334,8 @@ func TestWhatBelongsTogether(t *testing.T) {
 		{"aggregate":"order","stream":"o-1","type":"order.v1.OrderPaid","sequence":2,"causationId":"c-1"}]}`
 	b.api.paths()
 	p := b.get("/console/related?id=a%26b")
-	if requests := b.api.paths(); len(requests) != 1 || requests[0].path != "/v1/events?correlation=a%26b&limit=200" {
+	if requests := b.api.paths(); len(requests) != 2 || requests[0].path != "/v1/pipeline" ||
+		requests[1].path != "/v1/events?correlation=a%26b&limit=200" {
 		t.Errorf("the API received %+v", requests)
 	}
 
@@ -354,7 +356,7 @@ func TestWhatBelongsTogether(t *testing.T) {
 	if got := outline.String(); got != "[OrderPlacedOrderPaid[PurchaseRecorded]]" {
 		t.Errorf("the tree is %s in\n%s", got, p.body)
 	}
-	if !strings.Contains(p.body, "/console/related?id=a%26b&amp;cursor=more") {
+	if !strings.Contains(p.body, "/console/related?cursor=more&amp;id=a%26b") {
 		t.Errorf("there is no link to the next page:\n%s", p.body)
 	}
 }
@@ -380,7 +382,7 @@ func TestAStreamWithoutItsHistory(t *testing.T) {
 		b.api.responses["/v1/me"] = `{"id":"u-1","roles":[` + roles + `]}`
 		b.login()
 		for path, response := range map[string]string{
-			"orders/o-1":    `{"id":"o-1","status":"paid"}`,
+			"orders/o-1":    `{"id":"o-1","version":2,"status":"paid"}`,
 			"customers/ada": `{"id":"ada","units":77}`,
 		} {
 			b.api.responses["/v1/"+path], b.api.responses["/v1/"+path+"/state"] = response, rejected
@@ -504,7 +506,8 @@ func TestPipeline(t *testing.T) {
 	}
 
 	b.api.responses["/v1/pipeline/orders/rebuild"] = `{"version":2}`
-	if p := b.post("/console/pipeline/orders/rebuild", nil); p.to() != "/console/pipeline/orders?done=rebuild" {
+	p := b.post("/console/pipeline/orders/rebuild", nil)
+	if p.to() != "/console/pipeline/orders?done=rebuild&version=2" {
 		t.Errorf("rebuilding: %+v", p)
 	}
 }
@@ -607,7 +610,7 @@ func menuOf(t *testing.T, roles string) (parts []string) {
 	b := newFixture(t)
 	b.api.responses["/v1/me"] = `{"id":"u-1","roles":[` + roles + `]}`
 	b.login()
-	_, menu, _ := strings.Cut(b.get("/console/send?aggregate=order&command=place").body, "<nav")
+	_, menu, _ := strings.Cut(b.open("/console/send?aggregate=order&command=place").body, "<nav")
 	menu, _, _ = strings.Cut(menu, "</nav>")
 	for _, m := range regexp.MustCompile(`>([A-Z]\w+)</a>`).FindAllStringSubmatch(menu, -1) {
 		parts = append(parts, m[1])
@@ -620,7 +623,7 @@ func menuOf(t *testing.T, roles string) (parts []string) {
 func TestSendACommand(t *testing.T) {
 	b := newFixture(t)
 	b.login()
-	p := b.get("/console/send?aggregate=order&command=place&id=o-1")
+	p := b.open("/console/send?aggregate=order&command=place&id=o-1")
 	key := regexp.MustCompile(`name="key" value="([^"]+)"`).FindStringSubmatch(p.body)
 	if key == nil || !strings.Contains(p.body, `name="lines[0].sku"`) {
 		t.Fatalf("the form is\n%s", p.body)
@@ -689,7 +692,7 @@ func TestOnlyAFormThatMayHaveBeenAcceptedWarnsOfEarlierAttempts(t *testing.T) {
 func TestEnterSends(t *testing.T) {
 	b := newFixture(t)
 	b.login()
-	_, form, _ := strings.Cut(b.get("/console/send?aggregate=order&command=place").body,
+	_, form, _ := strings.Cut(b.open("/console/send?aggregate=order&command=place").body,
 		`<form method="post" action="/console/send"`)
 	if first := regexp.MustCompile(`<button[^>]*>`).FindString(form); first == "" || strings.Contains(first, "more") {
 		t.Errorf("the first button is %s", first)
@@ -830,7 +833,8 @@ func TestTheOwnAccount(t *testing.T) {
 	}
 
 	b.api.paths()
-	if p := b.post("/console/account/delete", url.Values{}); p.status != 400 || len(b.api.paths()) != 0 {
+	if p := b.post("/console/account/delete", url.Values{}); p.status != 400 ||
+		slices.ContainsFunc(b.api.paths(), func(r request) bool { return r.method != http.MethodGet }) {
 		t.Errorf("without confirmation: %d", p.status)
 	}
 
@@ -853,13 +857,13 @@ func TestUsersAreFoundByAddress(t *testing.T) {
 	b.login()
 	b.api.responses["/v1/users?email=ada%40example.org"] = `{"items":[{"id":"u-2","name":"Ada","status":"active"}]}`
 	b.api.responses["/v1/users?email=eve%40example.org"] = `{"items":[]}`
-	if p := b.get("/console/users?email=ada%40example.org"); !strings.Contains(p.body, `href="/console/users/u-2"`) ||
-		strings.Contains(p.body, "There is no user") {
+	if p := b.get("/console/users?q=ada%40example.org"); !strings.Contains(p.body, `href="/console/users/u-2"`) ||
+		strings.Contains(p.body, "No user") {
 		t.Errorf("%+v", p)
 	}
 
-	if p := b.get("/console/users?email=eve%40example.org"); !strings.Contains(p.body,
-		"There is no user with this address.") {
+	if p := b.get("/console/users?q=eve%40example.org"); !strings.Contains(p.body,
+		"No user matches.") {
 		t.Errorf("%+v", p)
 	}
 }
@@ -907,12 +911,12 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 	}
 
 	var source strings.Builder
-	for _, name := range []string{
-		"login.go", "provider.go", "links.go", "home.go", "find.go", "commands.go",
-		"streams.go", "related.go", "send.go", "queries.go", "lists.go", "experiments.go", "users.go", "account.go",
-		"consumers.go", "refusals.go", "view.go", "jobs.go", "operations.go", "redo.go", "jobchange.go",
-		"finished.go",
-	} {
+	names, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		b, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -923,7 +927,7 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 
 	for _, f := range files {
 		if name := strings.TrimSuffix(f.Name(), ".html"); !strings.Contains(source.String(), `"`+name+`"`) &&
-			name != "parts" && name != "jobparts" {
+			!strings.HasSuffix(name, "parts") {
 			t.Errorf("no page uses %s", f.Name())
 		}
 	}
@@ -950,7 +954,7 @@ func TestAStreamOffersOnlyTheDaysOnWhichItExisted(t *testing.T) {
 		t.Run(age.String(), func(t *testing.T) {
 			p := start(t, age).get(path)
 			expectPage(t, p, http.StatusOK)
-			if got := strings.Count(p.body, "data-ago="); got != want {
+			if got := strings.Count(p.body, "o-1?at="); got != want {
 				t.Errorf("the page offers %d days, want %d", got, want)
 			}
 		})

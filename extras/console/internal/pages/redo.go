@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
 
@@ -19,7 +21,7 @@ type redoData struct {
 	// Plan is the JSON of the jobs.RedoRequest. It is empty if there are no events, or too many for one request. The
 	// page offers no part of a plan, because the next plan would select the same events again.
 	Plan    string
-	Problem *problem
+	Problem *api.Problem
 }
 
 // Skipped returns as many of the skipped events as fit on a page.
@@ -45,21 +47,16 @@ func (c *call) redoPage() error {
 }
 
 func (c *call) planRedo(data *redoData) error {
-	selection, err := redoSelectionOf(data.Form)
+	selection, err := redoSelectionOf(data.Form, c.zone)
 	if err != nil {
 		return err
 	}
 
-	var body []byte
-	if _, err := c.requestAsUser(http.MethodPost, jobsPath+"/plan-redo", selection, &body); err != nil {
-		return err
-	}
-	if len(body) == maxResponse {
+	preview, err := callVerb(c, operatorapi.PlanRedo, selection)
+	if errors.Is(err, errTooLarge) {
 		return badRequest("The plan is too large for the console. Select fewer events, or use the command line.")
 	}
-
-	var preview jobs.RedoPlan
-	if err := json.Unmarshal(body, &preview); err != nil {
+	if err != nil {
 		return err
 	}
 
@@ -74,7 +71,7 @@ func (c *call) planRedo(data *redoData) error {
 	return err
 }
 
-func redoSelectionOf(form url.Values) (jobs.RedoSelection, error) {
+func redoSelectionOf(form url.Values, in zone) (jobs.RedoSelection, error) {
 	selection := jobs.RedoSelection{
 		Consumer: strings.TrimSpace(form.Get("consumer")),
 		Streams:  strings.Fields(form.Get("streams")),
@@ -84,9 +81,16 @@ func redoSelectionOf(form url.Values) (jobs.RedoSelection, error) {
 	}
 	for name, limit := range map[string]*timetext.Time{"from": &selection.From, "before": &selection.Before} {
 		text := strings.TrimSpace(form.Get(name))
-		if text != "" && limit.UnmarshalText([]byte(text)) != nil {
-			return selection, badRequest("“" + text + "” is not a time such as 2026-01-31T09:00:00Z or 2026-01-31.")
+		if text == "" {
+			continue
 		}
+
+		at, err := in.start(text)
+		if err != nil {
+			return selection, invalidField(name, notATime)
+		}
+
+		*limit = timetext.Time(at)
 	}
 
 	return selection, nil

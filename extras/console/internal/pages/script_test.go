@@ -25,7 +25,6 @@ func TestScript(t *testing.T) {
 	}
 
 	run := exec.CommandContext(t.Context(), node, "testdata/console.test.js")
-	run.Env = append(os.Environ(), "TZ=Asia/Kolkata")
 	if out, err := run.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // sessionCookie holds the encrypted session. The cookie lasts until the browser is closed. The API decides how long the
@@ -140,13 +141,7 @@ func (c *call) writeCookies() {
 	}
 
 	for i := 0; ; i++ {
-		cookie := &http.Cookie{
-			Name:     sessionPart(i),
-			Path:     "/",
-			Secure:   true,
-			HttpOnly: true,
-			SameSite: http.SameSiteStrictMode,
-		}
+		cookie := newCookie(sessionPart(i), "", 0)
 		switch {
 		case len(value) > maxCookie:
 			cookie.Value = value[:maxCookie] + moreParts
@@ -158,7 +153,7 @@ func (c *call) writeCookies() {
 				return
 			}
 
-			cookie.MaxAge = -1 // delete a part that is left over from the previous session
+			cookie.MaxAge = deleteCookie // delete a part that is left over from the previous session
 		}
 
 		http.SetCookie(c.w, cookie)
@@ -263,7 +258,7 @@ func (c *call) refresh() error {
 	_, err := c.request(http.MethodPost, "/v1/auth/refresh", map[string]string{
 		"refreshToken": c.session.Refresh,
 	}, &issued)
-	if p, ok := errors.AsType[*problem](err); ok && p.Status == http.StatusUnauthorized {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status == http.StatusUnauthorized {
 		return errSessionEnded
 	}
 	if err != nil {

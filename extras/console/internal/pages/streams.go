@@ -11,8 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
@@ -29,7 +30,7 @@ type streamEvent struct {
 	Transaction              *struct{ Type, Aggregate, Stream string }
 	Position                 string
 	Data                     json.RawMessage
-	Problem                  *problem
+	Problem                  *api.Problem
 }
 
 // Correlation returns the ID that related events have in common: their correlation ID, or the ID of the first command
@@ -82,8 +83,8 @@ type streamData struct {
 	Folded bool   // parts of the state are left out
 	// Stale is the reason why later events may be missing, as in the header Cqrs-Stale.
 	Stale string
-	// RejectedCursor is the cursor of the next page of rejected commands, which are older than the listed commands.
-	RejectedCursor string
+	// RejectedPager leads to the earlier and later pages of rejected commands.
+	RejectedPager pager
 	// Previews are the outcomes that the aggregate's commands would have now.
 	Previews previews
 	Work     streamWork
@@ -109,6 +110,9 @@ type summary struct {
 
 // previews are the outcomes that commands would have now.
 type previews []api.Preview
+
+// IsEmpty reports whether the API has responded that the user may send no command to the stream.
+func (p previews) IsEmpty() bool { return p != nil && len(p) == 0 }
 
 // WithAccepted returns the previews whose Accepted field has the given value.
 func (p previews) WithAccepted(accepted bool) previews {
@@ -203,13 +207,16 @@ func (c *call) stream() error {
 	data := &streamData{Aggregate: agg, ID: id}
 	var latest stateAt
 	header, err := c.requestAsUser(http.MethodGet, path+"/state", nil, &latest)
-	rejection, isProblem := errors.AsType[*problem](err)
+	rejection, isProblem := errors.AsType[*api.Problem](err)
 	historyDenied := isProblem && rejection.Status == http.StatusForbidden
 	if historyDenied && agg.HasStateEndpoint {
 		c.rememberNoHistory(agg.Name)
 		return c.renderCurrentState(agg, id, path)
 	}
 
+	if c.confirmation().isUnread(rejection) {
+		return c.renderUnread(agg, id)
+	}
 	if isProblem && rejection.Status == http.StatusNotFound {
 		return c.missingStream(agg, id, err)
 	}
@@ -265,7 +272,7 @@ func (c *call) stream() error {
 		return err
 	}
 
-	data.RejectedCursor = rejections.Cursor
+	data.RejectedPager = c.rejectionPager(agg, id, rejections)
 	if c.r.URL.Query().Get("refused") == "" {
 		data.Now.Rejected = rejections.lastDecided()
 	}
@@ -284,6 +291,7 @@ func (c *call) stream() error {
 
 	data.setLines(known, before, chosen, c.r.URL.Query().Has("all"))
 	result := page{Title: agg.Name + "/" + id, Active: agg.Plural, Data: data}
+	result.Done = c.confirmation().above(data.Version)
 	if !c.r.URL.Query().Has("refused") { // pages of earlier rejections do not change
 		c.w.Header().Set("ETag", streamETag(data.Latest, rejections.Items, data.Work))
 		result.Live = liveInterval
@@ -349,7 +357,7 @@ func (d *streamData) setLines(known *catalog, before, chosen stateAt, showAll bo
 // ignoreRejection returns nil if err is a problem with a status below 500. It is for requests whose result is optional
 // for a page.
 func ignoreRejection(err error) error {
-	if p, ok := errors.AsType[*problem](err); ok && p.Status < http.StatusInternalServerError {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status < http.StatusInternalServerError {
 		return nil
 	}
 
@@ -400,8 +408,8 @@ func (c *call) respondIfUnchanged(agg *aggregate, id, path string) bool {
 	return true
 }
 
-// previews returns the outcomes that the commands would have now. If the API rejects the request, the result is empty
-// and the page offers all commands.
+// previews returns the outcomes that the commands would have now. If the API rejects the request, the result is nil,
+// and the page offers all commands that the user may send to any stream.
 func (c *call) previews(path string) (previews, error) {
 	var list struct{ Items previews }
 	err := ignoreRejection(c.get(path+"/preview", &list))
@@ -450,6 +458,9 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 		return err
 	}
 	err := c.concurrently(loadState, loadPreviews)
+	if failure, _ := errors.AsType[*api.Problem](err); c.confirmation().isUnread(failure) {
+		return c.renderUnread(agg, id)
+	}
 	if err != nil {
 		return err
 	}
@@ -457,7 +468,13 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 	data.State = plainLines(parseTree(agg.stateWithZeros(state)))
 	data.Now.Status = agg.statusOf(state)
 	const refreshSeconds = 5
-	return c.render("stream", page{Title: agg.Name + "/" + id, Active: agg.Plural, Live: refreshSeconds, Data: data})
+	return c.render("stream", page{
+		Title:  agg.Name + "/" + id,
+		Active: agg.Plural,
+		Live:   refreshSeconds,
+		Done:   c.confirmation().above(gjson.GetBytes(state, "version").Int()),
+		Data:   data,
+	})
 }
 
 // selectedState returns the state that the URL parameters select. If they are missing or invalid, it returns the latest
@@ -465,7 +482,12 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 func (c *call) selectedState(data *streamData, path string, latest stateAt) (stateAt, error) {
 	query := c.r.URL.Query()
 	if text := query.Get("at"); text != "" {
-		at, err := parsePeriodEnd(text)
+		isPicked := query.Has("picked") && len(text) == len(minuteLayout)
+		if isPicked { // A time picker omits seconds that are zero, but does not mean the whole minute.
+			text += ":00"
+		}
+
+		at, err := c.zone.end(text)
 		if err != nil {
 			data.Note = "“" + text +
 				"” is not a time such as 2026-01-31 or 2026-01-31 12:00. This is the latest version."
@@ -481,7 +503,7 @@ func (c *call) selectedState(data *streamData, path string, latest stateAt) (sta
 
 		var state stateAt
 		err = c.get(path+"/state?"+url.Values{timeParam: {at.Format(time.RFC3339Nano)}}.Encode(), &state)
-		if p, ok := errors.AsType[*problem](err); ok && p.Code == "not_yet" {
+		if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == "not_yet" {
 			data.Note = "There were no events yet at this time."
 			return stateAt{}, nil
 		}
@@ -504,6 +526,10 @@ func (c *call) selectedState(data *streamData, path string, latest stateAt) (sta
 		data.Note = fmt.Sprintf("There is no version “%s”. The versions are 1 to %d.", text, latest.Version)
 		return 0
 	}
+	if sent := c.confirmation(); sent != nil && sent.version > latest.Version { // the page says that it is behind
+		return latest, nil
+	}
+
 	data.With = versionParam("with")
 	number := versionParam("version")
 	if number == 0 || number == latest.Version {
@@ -513,35 +539,4 @@ func (c *call) selectedState(data *streamData, path string, latest stateAt) (sta
 	var state stateAt
 	err := c.get(fmt.Sprintf("%s/state?version=%d", path, number), &state)
 	return state, err
-}
-
-// concurrently runs several requests at the same time, after it has refreshed expiring tokens. If the API still rejects
-// a token, that request refreshes its own copy of the session. The last changed copy is kept.
-func (c *call) concurrently(requests ...func(*call) error) error {
-	if err := c.refreshIfExpiring(); err != nil {
-		return err
-	}
-
-	errs := make([]error, len(requests))
-	calls := make([]call, len(requests))
-	var wg sync.WaitGroup
-	for i, request := range requests {
-		calls[i] = *c
-		wg.Go(func() { errs[i] = request(&calls[i]) })
-	}
-
-	wg.Wait()
-	for i := range calls {
-		if calls[i].sessionChanged {
-			c.session = calls[i].session
-			c.sessionChanged = true
-			c.refreshed = true
-		}
-
-		if calls[i].device != nil {
-			c.device = calls[i].device
-		}
-	}
-
-	return errors.Join(errs...)
 }

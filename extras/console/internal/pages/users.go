@@ -5,9 +5,13 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
 // user is a user as administrators see it.
@@ -22,39 +26,66 @@ type user struct {
 // Has reports whether the user has a role.
 func (u *user) Has(role string) bool { return slices.Contains(u.Roles, role) }
 
-// users shows a page of users, or the user with a given email address.
+// userList is a page of users.
+type userList struct {
+	Items  []user
+	Cursor string
+}
+
+// usersData is the data of the list of users.
+type usersData struct {
+	userList
+	Filter  url.Values
+	Pager   pager
+	Problem *api.Problem
+}
+
+// users shows a page of the users that match a text, or of all users.
 func (c *call) users() error {
-	query := c.pageQuery()
-
-	email := strings.TrimSpace(c.r.URL.Query().Get("email"))
-	if email != "" {
-		query = url.Values{"email": {email}}
-	}
-
-	items, next, err := getPage[user](c, "/users", query)
-	if err != nil {
+	data := &usersData{Filter: c.filterOf("q")}
+	result := page{Title: "Users", Active: "users", Data: data}
+	err := c.get("/v1/users?"+userQuery(data.Filter.Get("q"), c.pageQuery(nil)).Encode(), &data.userList)
+	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
+		result.Status = data.Problem.Status
+	} else if err != nil {
 		return err
 	}
 
-	return c.render("users", page{
-		Title:  "Users",
-		Active: "users",
-		Data:   map[string]any{"Items": items, "Next": next, "Email": email},
-	})
+	data.Pager = c.pagerOf("/users", data.Filter, data.Cursor)
+	return c.render("users", result)
+}
+
+var emailAddress = regexp.MustCompile(`^[^@\s]+@[^@\s]+\.[^@\s]+$`)
+
+// userQuery returns the API's parameters that search for a user's ID, name or address. paging selects the page.
+func userQuery(text string, paging url.Values) url.Values {
+	if emailAddress.MatchString(text) { // The API normalizes a whole address, and has an index for it.
+		return url.Values{"email": {text}}
+	}
+
+	if text != "" {
+		paging.Set("q", cmp.Or(userIDOf(text), text))
+	}
+
+	return paging
+}
+
+// findUsers returns the first users that match a text. If the API rejects the text, no user matches.
+func (c *call) findUsers(text string) (found userList, _ error) {
+	query := userQuery(text, url.Values{"limit": {"10"}})
+	err := c.get("/v1/users?"+query.Encode(), &found)
+	return found, ignoreRejection(err)
 }
 
 // userData is the data of a user's page.
 type userData struct {
-	User    user
-	Roles   []string
-	Problem *problem
+	User  user
+	Roles []string
 }
 
-func (c *call) user() error { return c.userPage(nil) }
-
-// userPage shows a user. rejection is the reason why the administrator's last action failed, or nil.
-func (c *call) userPage(rejection *problem) error {
-	data := &userData{Problem: rejection}
+// user shows a user.
+func (c *call) user() error {
+	data := &userData{}
 	// The list of users is requested only because its response contains the roles that can be assigned.
 	var all struct{ Roles []string }
 	if err := c.get("/v1/users?limit=1", &all); err != nil {
@@ -72,14 +103,45 @@ func (c *call) userPage(rejection *problem) error {
 		}
 	}
 
-	status := 0
-	if rejection != nil {
-		status = rejection.Status
+	title := cmp.Or(data.User.Name, data.User.ID)
+	done := data.User.confirmation(c.r.URL.Query().Get("done"))
+	return c.render("user", page{Title: title, Active: "users", Done: done, Data: data})
+}
+
+// confirmation returns the message that follows a lock or an unlock, as long as it is true.
+func (u *user) confirmation(action string) string {
+	switch {
+	case action == "lock" && u.Status == "locked":
+		return "The user is locked, and all their sessions have ended."
+	case action == "unlock" && u.Status != "locked":
+		return "The user can log in again."
 	}
 
-	title := cmp.Or(data.User.Name, data.User.ID)
+	return ""
+}
 
-	return c.render("user", page{Title: title, Active: "users", Status: status, Data: data})
+// changedRoles returns the roles that a user has after the changes in a form. The form has the roles that its page
+// showed as "had", so it does not undo what another administrator has changed since.
+func (c *call) changedRoles(id string) ([]string, error) {
+	var current user
+	if err := c.get("/v1/users/"+url.PathEscape(id), &current); err != nil {
+		return nil, err
+	}
+
+	had, ticked := c.r.PostForm["had"], c.r.PostForm["role"]
+	roles := []string{}
+	for _, role := range slices.Concat(current.Roles, ticked) {
+		isWanted := slices.Contains(ticked, role)
+		isUntouched := isWanted == slices.Contains(had, role)
+		if isUntouched {
+			isWanted = current.Has(role)
+		}
+		if isWanted && !slices.Contains(roles, role) {
+			roles = append(roles, role)
+		}
+	}
+
+	return roles, nil
 }
 
 // administer performs an action on a user.
@@ -92,14 +154,17 @@ func (c *call) administer() error {
 		reason := strings.ToLower(strings.TrimSpace(c.r.PostForm.Get("reason")))
 		body = map[string]string{"reason": strings.ReplaceAll(reason, " ", "_")}
 	case "roles":
-		body = map[string][]string{"roles": append([]string{}, c.r.PostForm["role"]...)}
+		roles, err := c.changedRoles(id)
+		if err != nil {
+			return err
+		}
+
+		body = map[string][]string{"roles": roles}
 	case "unlock": // has no parameters
 	case "forget":
 		if c.r.PostForm.Get("confirm") != id {
-			return c.userPage(&problem{
-				Status: http.StatusUnprocessableEntity,
-				Title:  "Not forgotten",
-				Detail: "To forget this user, type the ID exactly as shown.",
+			return invalidFields(http.StatusUnprocessableEntity, []event.FieldError{
+				{Field: "confirm", Message: "to forget this user, type the ID exactly as shown"},
 			})
 		}
 	default:
@@ -107,11 +172,9 @@ func (c *call) administer() error {
 	}
 
 	_, err := c.requestAsUser(http.MethodPost, "/v1/users/"+url.PathEscape(id)+"/"+action, body, nil)
-	if rejection, ok := errors.AsType[*problem](err); ok &&
-		(rejection.Status == http.StatusUnprocessableEntity || rejection.Status == http.StatusConflict) {
-		return c.userPage(rejection)
+	if action == "forget" && ignoreNotFound(err) == nil { // The user no longer has a page.
+		return c.redirect(Root + "/users?done=forget")
 	}
-
 	if err != nil {
 		return err
 	}

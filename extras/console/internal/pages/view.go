@@ -1,10 +1,8 @@
 package pages
 
 import (
-	"bytes"
-	"crypto/sha256"
+	"crypto/rand"
 	"embed"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"html/template"
@@ -14,9 +12,9 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 )
@@ -24,11 +22,8 @@ import (
 //go:embed templates/*.html
 var templateFiles embed.FS
 
-//go:embed assets
-var assetFiles embed.FS
-
 // views are the templates of the pages by name, each combined with the layout.
-type views map[string]*template.Template
+type views map[string]*view
 
 // page is the data of every template.
 type page struct {
@@ -41,41 +36,41 @@ type page struct {
 	Live int
 	// Done is a message that confirms the user's last action.
 	Done string
-	Data any
+	// IsPublic is true for a page that works without a login. Such a page shows Failure itself.
+	IsPublic bool
+	Data     any
 
 	Session *session
+	// Failure, AfterLogin and IsRestored are as in call.
+	Failure    *api.Problem
+	AfterLogin string
+	IsRestored bool
 	// Providers are the names of the login providers. The booleans are true if those features are enabled.
 	Providers             []string
 	Accounts, Experiments bool
 	Product               string
-	// Lists are the aggregates that have a list.
+	// Lists are the aggregates whose list the user is offered.
 	Lists []aggregate
+	// ReloadUnlessZone is the browser's time zone as far as the server knows it. If that is wrong, the script reloads
+	// the page. It is empty for a page that has no times, or whose reload would repeat a form.
+	ReloadUnlessZone string
 }
 
 // parseViews parses the embedded templates, with the functions that they can call.
 func parseViews() (views, error) {
 	funcs := template.FuncMap{
-		"asset":  assetPath,
-		"at":     timeHTML,
-		"minute": minuteHTML,
-		"second": func(t time.Time) template.HTML { return timeHTML(t.Truncate(time.Second)) },
-		"local":  func(t time.Time) string { return t.UTC().Format("2006-01-02T15:04") },
-		"stamp":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
-		"day":    func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) },
-		"time":   formatDuration,
-		"rate":   formatRate,
-		"title":  capitalize,
+		"asset": assetPath,
+		"time":  formatDuration,
+		"rate":  formatRate,
+		"title": capitalize,
 		// The alerts of the Helm chart link to the same pages.
-		"runbook": func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
-		"short":   func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
-		"user": func(principal string) string { // the user's ID; empty for other principals
-			id, ok := strings.CutPrefix(principal, "user:")
-			if !ok {
-				return ""
-			}
-
-			return id
-		},
+		"runbook":     func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
+		"short":       func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
+		"person":      personLink,
+		"personText":  personText,
+		"effect":      effectOf,
+		"streamNamed": jobs.ParseStreamName,
+		"nameRemark":  nameRemark,
 		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
 		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
@@ -86,11 +81,17 @@ func parseViews() (views, error) {
 		"device": deviceName,
 		"brief":  briefReason,
 		"dict":   dict,
+		"random": rand.Text,
 		// The command line and the API's document have the same text.
 		"finishedCaveat": func() string { return jobs.FinishedCaveat },
 	}
-	shared := []string{"templates/layout.html", "templates/parts.html", "templates/jobparts.html"}
-	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, shared...)
+	shared, err := fs.Glob(templateFiles, "templates/*parts.html")
+	if err != nil {
+		return nil, err
+	}
+
+	shared = append(shared, "templates/layout.html")
+	base, err := template.New("").Funcs(funcs).Funcs(new(renderer).funcs()).ParseFS(templateFiles, shared...)
 	if err != nil {
 		return nil, fmt.Errorf("console: %w", err)
 	}
@@ -117,7 +118,7 @@ func parseViews() (views, error) {
 			return nil, fmt.Errorf("console: %w", err)
 		}
 
-		parsed[name] = t
+		parsed[name] = &view{source: t}
 	}
 
 	return parsed, nil
@@ -200,9 +201,22 @@ func (c *call) render(view string, data page) error {
 	data.Experiments = !c.cfg.WithoutExperiments
 	data.Session = c.session
 	data.Product = c.cfg.Product
-	if c.session != nil && c.session.Access != "" {
-		if known := c.cachedCatalog(); known != nil {
-			data.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.HasList })
+	data.Failure = c.failure
+	data.AfterLogin = c.afterLogin
+	data.IsRestored = c.isRestored
+	if c.failure != nil {
+		data.Status = pageStatus(c.failure)
+	}
+
+	if c.isLoggedIn() {
+		if c.r.Method == http.MethodGet {
+			data.ReloadUnlessZone = zoneOf(c.r).String()
+		}
+
+		if known, err := c.loadCatalog(); err == nil {
+			data.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool {
+				return !c.offers().List(&a)
+			})
 		}
 	}
 
@@ -210,22 +224,25 @@ func (c *call) render(view string, data page) error {
 		data.Done = doneMessages[c.r.URL.Query().Get("done")]
 	}
 
-	var html bytes.Buffer
-	if err := c.views[view].ExecuteTemplate(&html, "layout", data); err != nil {
+	if c.r.Method == http.MethodPost {
+		data.Live = 0 // A refresh would request the address of the form's action.
+	}
+
+	html, err := c.views[view].execute(c, data)
+	if err != nil {
 		return fmt.Errorf("page %s: %w", view, err)
 	}
 
+	body := c.namePeople(html)
 	c.writeCookies()
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	c.w.WriteHeader(max(data.Status, http.StatusOK))
-	_, _ = c.w.Write(html.Bytes()) // fails only if the caller has gone
+	_, _ = c.w.Write(body) // fails only if the caller has gone
 	return nil
 }
 
 // doneMessages confirm an action. The key is the URL parameter "done".
 var doneMessages = map[string]string{
-	"lock":     "The user is locked, and all their sessions have ended.",
-	"unlock":   "The user can log in again.",
 	"roles":    "The new roles apply from now on, also in existing sessions.",
 	"forget":   "The user has been forgotten, and their personal data deleted.",
 	"end":      "The session has ended.",
@@ -239,23 +256,18 @@ var doneMessages = map[string]string{
 	"language": "The language of your emails has been changed.",
 	"address": "An email with a link is on its way to the new address. Your address changes once you have followed " +
 		"the link.",
-	"reset":   "Your password has been changed, and all your sessions have ended.",
-	"forgot":  "If there is an account for this address, a link has been emailed to it.",
-	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
-	"pause":   "The pause has begun. The state is “pausing” until all running calls have finished.",
-	"resume":  "The pause has ended.",
-	"sent":    "The command was accepted. This is the result.",
-	"nothing": "The command was accepted, but there was nothing to do.",
+	"reset":  "Your password has been changed, and all your sessions have ended.",
+	"forgot": "If there is an account for this address, a link has been emailed to it.",
 
 	"forget-consumer": "The state of the removed consumer has been deleted.",
 }
 
 // fail renders an error page. It shows problems of the API; other errors are only logged.
 func (c *call) fail(err error) {
-	var shown *problem
+	var shown *api.Problem
 	if !errors.As(err, &shown) {
 		c.cfg.Logger.Error("page failed", "method", c.r.Method, "path", c.r.URL.Path, "error", err)
-		shown = &problem{
+		shown = &api.Problem{
 			Status: http.StatusInternalServerError,
 			Code:   "internal",
 			Title:  "Something went wrong",
@@ -263,62 +275,13 @@ func (c *call) fail(err error) {
 		}
 	}
 
-	status := shown.Status
-	if status >= http.StatusInternalServerError {
-		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console is unavailable
-	}
-
+	status := pageStatus(shown)
 	if err := c.render("problem", page{Title: shown.Title, Status: status, Data: shown}); err != nil {
 		c.cfg.Logger.Error("page failed", "error", err)
 		http.Error(c.w, shown.Title, status)
 	}
 }
 
-// assetVersions are hashes of the assets, by name. They are part of the assets' URLs, so browsers can cache each
-// version.
-var assetVersions = func() map[string]string {
-	out := map[string]string{}
-	files, err := fs.ReadDir(assetFiles, "assets")
-	if err != nil {
-		panic(err) // cannot happen, because the assets are embedded
-	}
-
-	for _, file := range files {
-		content, err := assetFiles.ReadFile("assets/" + file.Name())
-		if err != nil {
-			panic(err)
-		}
-
-		sum := sha256.Sum256(content)
-		out[file.Name()] = hex.EncodeToString(sum[:6])
-	}
-
-	return out
-}()
-
-func assetPath(name string) string { return Root + "/assets/" + name + "?v=" + assetVersions[name] }
-
-// assetContentTypes maps the file extensions of the assets to their content types.
-var assetContentTypes = map[string]string{
-	".css": "text/css; charset=utf-8",
-	".js":  "text/javascript; charset=utf-8",
-	".svg": "image/svg+xml",
-}
-
-// asset serves a stylesheet, script or icon.
-func (c *call) asset() error {
-	name := c.r.PathValue("name")
-	b, err := assetFiles.ReadFile("assets/" + name)
-	if err != nil {
-		return notFound("This file does not exist.")
-	}
-
-	h := c.w.Header()
-	h.Set("Content-Type", assetContentTypes[path.Ext(name)])
-	if c.r.URL.Query().Get("v") == assetVersions[name] {
-		h.Set("Cache-Control", "public, max-age=31536000, immutable")
-	}
-
-	_, _ = c.w.Write(b) // fails only if the caller has gone
-	return nil
-}
+// pageStatus returns the status of a page that shows the problem. To a proxy, 502 to 504 would mean that the console is
+// unavailable.
+func pageStatus(p *api.Problem) int { return min(p.Status, http.StatusInternalServerError) }

@@ -1,0 +1,43 @@
+package service
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/access"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// Permitted returns the commands, lists and custom queries that the caller can use. It reads no data, and writes
+// nothing to the audit log.
+func (s *Service) Permitted(ctx context.Context) reads.Permitted {
+	permitted := reads.Permitted{Commands: map[string][]string{}, Lists: []string{}, Queries: []string{}}
+	guard := s.cfg.Guard
+
+	for _, typ := range s.cfg.Aggregates {
+		for _, command := range typ.Commands {
+			if command.Public && !guard.LacksTenant(ctx, command.Type) &&
+				guard.CanSend(guard.CallerFor(ctx, command.Type), command.Type) {
+				permitted.Commands[typ.Name] = append(permitted.Commands[typ.Name], command.Name)
+			}
+		}
+	}
+
+	for _, list := range s.cfg.Lists {
+		action := access.Read.Action(list.Type)
+		if !guard.LacksTenant(ctx, action) && !guard.ScopeOfQuery(ctx, action, list.Public).IsNone() {
+			permitted.Lists = append(permitted.Lists, list.Type.Name)
+		}
+	}
+
+	for _, custom := range s.cfg.CustomQueries {
+		input := &query.Request{Principal: guard.CallerFor(ctx, custom.Action), Tenant: principal.Tenant(ctx)}
+		scope := guard.ScopeOfQuery(ctx, custom.Action, custom.Public)
+		if !guard.LacksTenant(ctx, custom.Action) && !scope.IsNone() && !custom.Restrict(input, scope).IsNone() {
+			permitted.Queries = append(permitted.Queries, custom.Path)
+		}
+	}
+
+	return permitted
+}
