@@ -89,7 +89,7 @@ var filterCases = []formCase{
 		slide := func() {
 			x.fill("#version", "1")
 			value[bool](x.tab, `document.getElementById("version").dispatchEvent(new Event("input"))`)
-			x.until(`location.search === "?version=1"`)
+			x.awaitScript(`location.search === "?version=1" && document.readyState === "complete"`)
 		}
 		slide()
 		switch x.way {

@@ -79,10 +79,10 @@ var operatorCases = []formCase{
 		name := removedConsumer(x.way)
 		x.openAsAdmin("/console/pipeline/" + name)
 		x.submit(submission{
-			values: []string{"#confirm", name},
-			button: "#forget button",
-			want:   "has been deleted.",
-			isGone: true,
+			values:         []string{"#confirm", name},
+			button:         "#forget button",
+			want:           "has been deleted.",
+			errorAfterBack: "not_found",
 		})
 		x.expectCount("pipeline/consumers", `"name":"`+name+`"`, 0)
 	}},
@@ -98,7 +98,12 @@ var operatorCases = []formCase{
 	{form: "seek.html #resume", run: func(x *trial) {
 		x.planSeek()
 		x.press("#execute button")
-		x.submit(submission{button: "#resume button", want: "The pause has ended."})
+		// Back repeats the seek, which the running consumer refuses.
+		x.submit(submission{
+			button:         "#resume button",
+			want:           "The pause has ended.",
+			errorAfterBack: "nothing was changed",
+		})
 	}},
 	{form: "jobs.html /console/jobs/retry", run: func(x *trial) {
 		x.openAsAdmin(x.deadJob())
@@ -163,10 +168,10 @@ var operatorCases = []formCase{
 	{form: "user.html {{$path}}/forget", run: func(x *trial) {
 		id := x.openUser()
 		x.submit(submission{
-			values: []string{"#confirm", id},
-			button: `[action$="/forget"] button`,
-			want:   "has been forgotten",
-			isGone: true,
+			values:         []string{"#confirm", id},
+			button:         `[action$="/forget"] button`,
+			want:           "has been forgotten",
+			errorAfterBack: "not_found",
 		})
 		x.expectCount("users?email="+x.email(), id, 0)
 	}},

@@ -107,8 +107,8 @@ type submission struct {
 	want string
 	// orRepeated are texts of which the page may have one instead, if the server has got the form twice.
 	orRepeated []string
-	// isGone is true if the form deletes what its page shows, so that Back leads to "Not found".
-	isGone bool
+	// errorAfterBack is a text of the page after Back, if the form makes that page obsolete.
+	errorAfterBack string
 }
 
 // submit submits a form in the way of the trial.
@@ -130,7 +130,9 @@ func (x *trial) submit(form submission) {
 	case afterBack:
 		x.back()
 		if !x.has(form.button) { // The page shows the new state, and no longer has the form.
-			if !form.isGone {
+			if form.errorAfterBack != "" {
+				x.expectText(form.errorAfterBack)
+			} else {
 				x.expectNoError()
 			}
 
@@ -249,11 +251,15 @@ func (x *trial) navigate(leave func()) {
 	value[bool](x.tab, `window.isLeft = true;
 		addEventListener("pageshow", (e) => { if (e.persisted) isLeft = false; }); true`)
 	leave()
-	x.await("the next page", func() bool {
-		// The evaluation fails while the page is being replaced.
-		const isNextPage = `!window.isLeft && document.readyState === "complete"`
-		isLoaded, _ := chromedp.Run(x.ctx, chromedp.Evaluate[bool](isNextPage))
-		return isLoaded
+	x.awaitScript(`!window.isLeft && document.readyState === "complete"`)
+}
+
+// awaitScript is like until, but also works while the page is being replaced, which fails an evaluation.
+func (x *trial) awaitScript(expression string) {
+	x.t.Helper()
+	x.await(expression, func() bool {
+		isTrue, _ := chromedp.Run(x.ctx, chromedp.Evaluate[bool](expression))
+		return isTrue
 	})
 }
 
