@@ -54,6 +54,7 @@ func TestARepeatedRequestGetsTheFirstResponse(t *testing.T) {
 	activated := c.doubleClick("/v1/auth/mfa/totp/activate", object{"code": totp.Code(seed, f.now())}, 200)
 	code := activated.body["recoveryCodes"].([]any)[0].(string)
 
+	f.advance(time.Second) // The activation has ended the sessions that began until then.
 	challenge := c.login(email, otherPassword).str("challenge")
 	c.storeTokens(c.doubleClick("/v1/auth/mfa", object{"challenge": challenge, "code": code}, 200))
 	assert.Contains(t, c.get("/v1/me").text, `"recoveryCodesLeft":9`)

@@ -57,7 +57,8 @@ func TestAFormKeepsItsKeyAfterBack(t *testing.T) {
 	const link = "/console/send?aggregate=order&command=place"
 	address := b.get(link).to()
 
-	first, again, other := b.get(address), b.get(address), b.open(link)
+	first, again := b.get(address), b.get(address)
+	other := b.open(link)
 
 	assert.Equal(t, valueOf(t, first, "key"), valueOf(t, again, "key"))
 	assert.Equal(t, valueOf(t, first, "id"), valueOf(t, again, "id"))

@@ -241,7 +241,8 @@ func (d *differ) diffNode(depth int, before, after *node) []line {
 	case before.Items == nil && after.Items == nil:
 		l := lineOf(after, depth, "")
 		if before.Text != after.Text {
-			l.Change, l.Was, l.WasAt = "changed", before.Text, before.At
+			l.Change = "changed"
+			l.Was, l.WasAt = before.Text, before.At
 		}
 
 		return []line{l}
