@@ -31,6 +31,8 @@ type Processor struct {
 		streams   map[string]aggregates.Snapshot
 		known     map[string]wire.Outcome
 		published []wire.Command
+		// lastDelivery is closed when the outcome of the latest call of Enqueue has been delivered.
+		lastDelivery chan struct{}
 	}
 }
 
@@ -75,7 +77,8 @@ func (p *Processor) Publish(
 	return transport.Receipt{CommandID: c.ID}, err
 }
 
-// Enqueue decides a command, and passes the outcome to done in another goroutine.
+// Enqueue decides a command, and passes the outcome to done in another goroutine. Like the publisher, it keeps the
+// order of the outcomes.
 func (p *Processor) Enqueue(
 	ctx context.Context,
 	c wire.Command,
@@ -84,7 +87,20 @@ func (p *Processor) Enqueue(
 	done func(wire.Outcome, error),
 ) error {
 	o, err := p.Do(ctx, c, aggregate, contentType, body)
-	go done(o, err)
+	delivered := make(chan struct{})
+	p.mu.Lock()
+	previous := p.mu.lastDelivery
+	p.mu.lastDelivery = delivered
+	p.mu.Unlock()
+
+	go func() {
+		defer close(delivered)
+		if previous != nil {
+			<-previous
+		}
+
+		done(o, err)
+	}()
 	return nil
 }
 

@@ -58,8 +58,8 @@ func addNames(names map[string]string, fields []field) {
 	}
 }
 
-// pathKey returns the same text for the spellings of a path in JSON and in the schema, such as unitPrice and
-// unit_price.
+// pathKey returns the same text for the spellings of a path in JSON and in the schema, such as "unitPrice" and
+// "unit_price".
 func pathKey(path string) string { return strings.ToLower(strings.ReplaceAll(path, "_", "")) }
 
 // inputOf returns the name of the innermost input or group that contains a path, or else the path itself.
