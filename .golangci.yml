@@ -97,6 +97,7 @@ linters:
             - $gostd
             - github.com/cqrsflow/cqrsflow/event
             - github.com/cqrsflow/cqrsflow/internal/model/aggregates
+            - github.com/cqrsflow/cqrsflow/internal/model/codec
             - github.com/cqrsflow/cqrsflow/internal/model/personal
             - github.com/cqrsflow/cqrsflow/internal/model/prepared
             - github.com/cqrsflow/cqrsflow/internal/model/wire
@@ -122,6 +123,7 @@ linters:
             - github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas
             - github.com/cqrsflow/cqrsflow/decider$
             - github.com/cqrsflow/cqrsflow/event
+            - github.com/cqrsflow/cqrsflow/internal/base/terminal
             - github.com/cqrsflow/cqrsflow/internal/model/wire
             - github.com/cqrsflow/cqrsflow/schemas
             - gonum.org/v1/gonum/mathext
