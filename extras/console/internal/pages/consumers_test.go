@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 const (
@@ -327,4 +329,15 @@ func TestAnUnknownLagIsNotShownAsZero(t *testing.T) {
 			expectAbsent(t, p, "up to date", ">-1")
 		})
 	}
+}
+
+func TestTheSearchFindsAConsumer(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	b.setConsumer("mails", `"kind":"subscriber"`)
+	assert.Equal(t, "/console/pipeline/mails", b.get("/console/find?q=mails").to())
+
+	b.api.responses["/v1/orders/mails"] = `{}`
+	expectPage(t, b.get("/console/find?q=mails"), http.StatusOK,
+		`href="/console/pipeline/mails"`, `href="/console/streams/order/mails"`)
 }

@@ -65,6 +65,9 @@ type results struct {
 	}
 }
 
+// resultsPath returns the path of an experiment's results in the API.
+func resultsPath(id string) string { return "/v1/experiments/" + url.PathEscape(id) + "/results" }
+
 // Lines returns the plan as lines to display.
 func (r *results) Lines() ([]line, error) {
 	text, err := json.Marshal(r.Plan)
@@ -123,7 +126,7 @@ func (c *call) experiment() error {
 		result.Done = sent.text
 	}
 
-	err := c.get("/v1/experiments/"+url.PathEscape(id)+"/results", &data.results)
+	err := c.get(resultsPath(id), &data.results)
 	if failure, _ := errors.AsType[*api.Problem](err); sent.isUnread(failure) {
 		return c.render("unread", result)
 	}

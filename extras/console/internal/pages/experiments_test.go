@@ -42,3 +42,17 @@ func TestACommandReturnsToItsExperiment(t *testing.T) {
 	assert.Equal(t, "/console/experiments/ship?done=sent&version=2", next)
 	expectPage(t, b.get(next), http.StatusOK, "The command was accepted.")
 }
+
+func TestTheFormThatReplacesAPlanHasThatPlan(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	b.moveTo("America/Los_Angeles")
+	b.api.responses["/v1/experiments/ship/results"] = `{"plan":{"control":"v1","coverage":5000,
+		"endsAt":"2027-01-21T07:30:00Z","guardrails":[{"name":"a"},{"name":"b","lower":true,"cap":2500000}]}}`
+	const form = "/console/send?aggregate=experiment&command=define&id="
+
+	expectPage(t, b.open(form+"ship"), http.StatusOK, `name="plan.control" value="v1"`,
+		`name="plan.coverage" value="5000"`, `name="plan.endsAt" value="2027-01-20T23:30:00"`,
+		`name="plan.guardrails[1].cap" value="2500000"`, `value="true" selected`)
+	expectPage(t, b.open(form+"new"), http.StatusOK, `name="plan.control" value=""`)
+}

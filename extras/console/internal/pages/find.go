@@ -6,12 +6,15 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/operatorapi"
 )
 
 // findData is the data of the search results page.
 type findData struct {
 	Text    string
 	Streams []string // the streams whose ID is the text, such as order/o-1
+	// Consumer is the consumer whose name is the text, or nil.
+	Consumer *consumer
 	// Related is true if events have the text as their correlation ID, or belong to the command with that ID.
 	Related bool
 	// Lists contain the streams that match the words.
@@ -22,8 +25,8 @@ type findData struct {
 	Delay           *delay
 }
 
-// find searches for a text as the name of a list, a stream ID, a command ID, a correlation ID, a user, and as words.
-// If the text has only one match, find redirects to that match.
+// find searches for a text as the name of a list or a consumer, a stream ID, a command ID, a correlation ID, a user,
+// and as words. If the text has only one match, find redirects to that match.
 func (c *call) find() error {
 	text := strings.TrimSpace(c.r.URL.Query().Get("q"))
 	if text == "" {
@@ -45,7 +48,7 @@ func (c *call) find() error {
 	data := &findData{Text: text}
 	streamExists := make([]bool, len(known.Aggregates))
 	lists := make([]*listData, len(known.Aggregates))
-	// The first searches look for related events and for users. The loop adds those in each aggregate type.
+	// The first searches look for related events, users and consumers. The loop adds those in each aggregate type.
 	searches := []func(*call) error{func(c *call) error {
 		var found struct {
 			Items    []struct{}
@@ -55,7 +58,7 @@ func (c *call) find() error {
 		err := ignoreRejection(c.get("/v1/events?"+query.Encode(), &found))
 		data.Related = len(found.Items)+len(found.Rejected) > 0
 		return err
-	}, data.loadUsers}
+	}, data.loadUsers, data.loadConsumer}
 	for i := range known.Aggregates {
 		agg := &known.Aggregates[i]
 		if event.CheckStreamID(event.StreamID(text)) == nil {
@@ -99,6 +102,9 @@ func (c *call) find() error {
 	}
 
 	switch users := data.Users.Items; {
+	case data.Consumer != nil && len(users)+len(data.Streams)+len(data.Lists) == 0 && !data.Related:
+		return c.redirect(data.Consumer.Path())
+	case data.Consumer != nil: // The page lists it with the other matches.
 	case len(users) == 1 && len(data.Streams) == 0 && len(data.Lists) == 0 && !data.Related:
 		return c.redirect(Root + "/users/" + url.PathEscape(users[0].ID))
 	case len(users) > 0: // The page lists them with the other matches.
@@ -122,6 +128,19 @@ func (d *findData) loadUsers(c *call) (err error) {
 	if c.seesUsers() {
 		d.Users, err = c.findUsers(d.Text)
 		d.AreUsersUnknown = err != nil
+	}
+
+	return nil
+}
+
+// loadConsumer looks for a consumer. The other results are also useful without it, so a problem of the API is no error.
+func (d *findData) loadConsumer(c *call) error {
+	if !c.session.Sees("pipeline") { // Each denied request would add a line to the audit log.
+		return nil
+	}
+
+	if status, err := callOptional(c, operatorapi.Status, operatorapi.None{}); err == nil {
+		d.Consumer = consumerNamed(status.Consumers, d.Text)
 	}
 
 	return nil

@@ -43,6 +43,10 @@ func (c *call) finishedPage() error {
 
 // listFinished requests a page of the finished jobs that a filter selects.
 func (c *call) listFinished(filter url.Values, limit int, cursor string) (jobs.FinishedPage, error) {
+	if err := checkStreamFilter(filter); err != nil {
+		return jobs.FinishedPage{}, err
+	}
+
 	from, before, err := c.periodOf(filter)
 	if err != nil {
 		return jobs.FinishedPage{}, err

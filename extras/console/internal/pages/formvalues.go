@@ -139,6 +139,36 @@ func (c *catalog) toJSON(valueSchema *schema, input any, path string, in zone) (
 	return members, invalid
 }
 
+// toInputs is the inverse of toJSON. It omits the members that the schema does not have.
+func (c *catalog) toInputs(valueSchema *schema, value any, in zone) any {
+	switch value := value.(type) {
+	case nil:
+		return nil
+	case map[string]any:
+		members := map[string]any{}
+		for name, ref := range valueSchema.Properties {
+			members[name] = c.toInputs(c.resolve(ref), value[name], in)
+		}
+
+		return members
+	case []any:
+		items := make([]any, len(value))
+		for i, item := range value {
+			items[i] = c.toInputs(c.resolve(valueSchema.Items), item, in)
+		}
+
+		return items
+	case float64:
+		return userInput(strconv.FormatFloat(value, 'f', -1, 64))
+	case string:
+		if t, err := time.Parse(time.RFC3339, value); err == nil && valueSchema.Format == "date-time" {
+			return userInput(in.format(t, pickerLayout))
+		}
+	}
+
+	return userInput(fmt.Sprint(value))
+}
+
 // parse converts the text of a field, or returns an error message for the user.
 func (s *schema) parse(text string, in zone) (value any, message string) {
 	if s.Format == "date-time" {

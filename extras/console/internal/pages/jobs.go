@@ -60,6 +60,10 @@ func (c *call) jobFilter() url.Values {
 
 // listJobs requests a page of the jobs that the result of jobFilter selects.
 func (c *call) listJobs(filter url.Values, limit int, cursor string) (jobs.Page, error) {
+	if err := checkStreamFilter(filter); err != nil {
+		return jobs.Page{}, err
+	}
+
 	from, before, err := c.periodOf(filter)
 	if err != nil {
 		return jobs.Page{}, err
@@ -76,6 +80,15 @@ func (c *call) listJobs(filter url.Values, limit int, cursor string) (jobs.Page,
 		Before:   before,
 	}
 	return callVerb(c, operatorapi.ListJobs, jobs.ListRequest{Filter: selected, Limit: limit, Cursor: cursor})
+}
+
+// checkStreamFilter checks that the filter by stream has a type, because the API cannot select jobs by an ID alone.
+func checkStreamFilter(filter url.Values) error {
+	if filter.Has("stream") && !strings.Contains(filter.Get("stream"), "/") {
+		return invalidField("stream", "must have the type before the ID, such as order/o-1")
+	}
+
+	return nil
 }
 
 // splitList returns the values in a text, which are separated by commas.

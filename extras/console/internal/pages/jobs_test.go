@@ -244,3 +244,18 @@ func TestOperations(t *testing.T) {
 	expectPage(t, b.get("/console/operations?consumer=mails&cursor=a"), http.StatusOK,
 		"on-call (claimed)", "&lt;paid&gt; by hand", "too late for 2", "consumer=mails&amp;cursor=b")
 }
+
+func TestOperationsOnUsers(t *testing.T) {
+	b := newJobsFixture(t, "")
+	b.api.responses["/v1/pipeline/operations"] = `{"items":[{"verb":"user lock","details":"` + graceID + ` stolen"}]}`
+
+	expectPage(t, b.get("/console/operations"), http.StatusOK, "<td>user lock</td>", `<td class="long">stolen</td>`,
+		"<code>personal-data erase</code> is not recorded", "<code>user forget</code> records")
+}
+
+func TestAFilterByStreamSaysWhichFormItNeeds(t *testing.T) {
+	for _, path := range []string{"jobs", "jobs/finished", "operations"} {
+		p := newJobsFixture(t, "").get("/console/" + path + "?stream=o-1")
+		expectError(t, p, "stream", "must have the type before the ID, such as order/o-1")
+	}
+}

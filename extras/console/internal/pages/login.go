@@ -16,6 +16,8 @@ type loginData struct {
 	Next, Why string
 	// LogoutURL is where the user can also log out of the provider that they had logged in with.
 	LogoutURL string
+	// HasCustomLogin is true if the application identifies users itself.
+	HasCustomLogin bool
 }
 
 // loginMessages explain why a user was redirected to the login page. The key is the URL parameter "why".
@@ -53,6 +55,8 @@ func (c *call) loginForm() error {
 			Next:      c.r.FormValue("next"),
 			Why:       loginMessages[c.r.FormValue("why")],
 			LogoutURL: c.providerLogoutURL(c.r.FormValue("from")),
+
+			HasCustomLogin: c.cfg.Login != nil,
 		},
 	})
 }

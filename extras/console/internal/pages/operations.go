@@ -27,13 +27,16 @@ type operationsData struct {
 func (c *call) operations() error {
 	data := &operationsData{Filter: c.filterOf("consumer", "stream")}
 	result := page{Title: "Operations", Active: "jobs", Data: data}
-	var err error
-	data.ActionPage, err = callVerb(c, operatorapi.ListActions, jobs.ActionsRequest{
-		Consumer: data.Filter.Get("consumer"),
-		Stream:   data.Filter.Get("stream"),
-		Limit:    jobs.DefaultLimit,
-		Cursor:   c.cursor(),
-	})
+	err := checkStreamFilter(data.Filter)
+	if err == nil {
+		data.ActionPage, err = callVerb(c, operatorapi.ListActions, jobs.ActionsRequest{
+			Consumer: data.Filter.Get("consumer"),
+			Stream:   data.Filter.Get("stream"),
+			Limit:    jobs.DefaultLimit,
+			Cursor:   c.cursor(),
+		})
+	}
+
 	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
 		result.Status = data.Problem.Status
 	} else if err != nil {
@@ -48,18 +51,24 @@ func (c *call) operations() error {
 type effect struct {
 	// User is a principal, or empty.
 	User string
-	// Details are the action's details without that user.
+	// Details are the action's details without that user, and without the reason.
 	Details   string
+	Reason    string
 	NamesJobs bool
 }
 
-// effectOf returns the effect of an action. The details of an action on a user begin with the user's ID.
+// effectOf returns the effect of an action. The details of an action on a user begin with the user's ID. Those
+// of a lock continue with its reason.
 func effectOf(action jobs.Action) effect {
 	id, rest, _ := strings.Cut(action.Details, " ")
 	if strings.HasPrefix(string(action.Verb), "user ") && uuid.Validate(id) == nil {
-		return effect{User: "user:" + id, Details: rest}
+		if action.Verb == "user lock" {
+			return effect{User: "user:" + id, Reason: rest}
+		}
+
+		return effect{User: "user:" + id, Details: rest, Reason: action.Reason}
 	}
 
 	namesJobs := slices.Contains([]jobs.Verb{jobs.Retry, jobs.Drop, jobs.Redo}, action.Verb)
-	return effect{Details: action.Details, NamesJobs: namesJobs}
+	return effect{Details: action.Details, Reason: action.Reason, NamesJobs: namesJobs}
 }

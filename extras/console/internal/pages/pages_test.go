@@ -559,7 +559,8 @@ func TestQuery(t *testing.T) {
 	}
 
 	b.api.responses["/v1/sales/daily"] = `400 {"status":400,"code":"malformed_request","title":"Malformed request","detail":"from: no"}`
-	if p := b.get("/console/queries/sales/daily?from=x"); p.status != 400 || !strings.Contains(p.body, "from: no") {
+	if p := b.get("/console/queries/sales/daily?from=x"); p.status != 400 ||
+		!strings.Contains(p.body, `id="from-error">no<`) {
 		t.Errorf("%d %s", p.status, p.body)
 	}
 

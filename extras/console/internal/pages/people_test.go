@@ -66,7 +66,7 @@ func TestOperationsSayWhatTheyAffected(t *testing.T) {
 		{"verb":"user lock","details":"` + graceID + ` reported_stolen"},
 		{"verb":"jobs drop","consumer":"mails","applied":7,"streams":["order/o-1","acme/order/o-2"],"moreStreams":true}]}`
 	p := b.get("/console/operations")
-	assert.Contains(t, textOf(t, p, "<tbody>", "</tbody>"), "user lock reported_stolen &lt;Grace&gt;")
+	assert.Contains(t, textOf(t, p, "<tbody>", "</tbody>"), "user lock &lt;Grace&gt; reported_stolen")
 	expectPage(t, p, http.StatusOK, "7 jobs", `<a href="/console/streams/order/o-1">`, "acme/order/o-2 and others")
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
@@ -61,6 +62,7 @@ func (c *call) query() error {
 	result := page{Title: data.Name, Active: "home", Data: data}
 	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
 		result.Status, err = data.Problem.Status, nil
+		data.placeError()
 	}
 	if err != nil {
 		return err
@@ -68,6 +70,21 @@ func (c *call) query() error {
 
 	data.Results = resultsOf(bytes.TrimSpace(response), data.ReturnsMap)
 	return c.render("query", result)
+}
+
+// placeError removes the prefixes that wrapping has added to the error of a query's handler. If the rest begins with
+// the name of a parameter, it becomes the error of that input.
+func (d *queryData) placeError() {
+	message := strings.TrimPrefix(d.Problem.Detail, "run the query /v1/"+d.Name+": ")
+	for _, category := range []error{event.ErrMalformed, event.ErrInvalid} {
+		message = strings.TrimPrefix(message, category.Error()+": ")
+	}
+
+	d.Problem.Detail = message
+	name, reason, hasName := strings.Cut(message, ": ")
+	if hasName && slices.ContainsFunc(d.Params, func(f filter) bool { return f.Name == name }) {
+		d.Problem.Errors = append(d.Problem.Errors, event.FieldError{Field: name, Message: reason})
+	}
 }
 
 // resultsOf converts any JSON value into tables. It returns none for null and for an empty value.

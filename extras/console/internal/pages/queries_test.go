@@ -66,3 +66,18 @@ func TestAQueryCanReturnAnyValue(t *testing.T) {
 		})
 	}
 }
+
+func TestTheErrorOfAQueryIsBesideItsParameter(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	failWith := func(message string) page {
+		b.api.responses["/v1/sales/daily"] = `400 {"status":400,"code":"malformed_request",
+			"detail":"run the query /v1/sales/daily: malformed: ` + message + `"}`
+		p := b.get("/console/queries/sales/daily?from=1/8/2027")
+		expectAbsent(t, p, "run the query", "malformed:")
+		return p
+	}
+
+	expectError(t, failWith("from: is not a date"), "from", "is not a date")
+	expectPage(t, failWith("period: is too long"), http.StatusBadRequest, "period: is too long")
+}

@@ -21,8 +21,8 @@ type refusalsData struct {
 	// Senders are the users whose name or address is the filter's sender. If there is only one, the page has that
 	// user's commands.
 	Senders []user
-	// IsMissing is true if the page is shown instead of a stream that does not exist.
-	IsMissing bool
+	// Missing is set if the page is shown instead of a stream that does not exist.
+	Missing *streamData
 }
 
 // Link returns the address of the page with further parameters, which are given as pairs of names and values.
@@ -110,10 +110,11 @@ func (c *call) loadRefusals(data *refusalsData, filter url.Values) error {
 	return err
 }
 
-// missingStream shows the refused commands of a stream that does not exist. It returns notFoundErr if there are none
-// that the user may see.
-func (c *call) missingStream(agg *aggregate, id string, notFoundErr error) error {
-	data := &refusalsData{Filter: url.Values{"aggregate": {agg.Name}, "stream": {id}}, IsMissing: true}
+// missingStream shows the refused commands of a stream that does not exist. If there are none that the user may see,
+// it says that the stream has no events.
+func (c *call) missingStream(agg *aggregate, id string) error {
+	stream := &streamData{Aggregate: agg, ID: id}
+	data := &refusalsData{Filter: url.Values{"aggregate": {agg.Name}, "stream": {id}}, Missing: stream}
 	err := c.loadRefusals(data, data.Filter)
 	data.Delay = c.delayOf(historyConsumer)
 	switch {
@@ -124,5 +125,16 @@ func (c *call) missingStream(agg *aggregate, id string, notFoundErr error) error
 			"history " + data.Delay.Condition + ".")
 	}
 
-	return notFoundErr
+	return c.renderMissing(stream)
+}
+
+// renderMissing shows a stream without events. It offers all of the user's commands, because the API has previews only
+// for streams that exist.
+func (c *call) renderMissing(stream *streamData) error {
+	return c.render("missing", page{
+		Title:  stream.Aggregate.Name + "/" + stream.ID,
+		Active: stream.Aggregate.Plural,
+		Status: http.StatusNotFound,
+		Data:   stream,
+	})
 }

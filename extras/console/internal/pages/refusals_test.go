@@ -77,3 +77,17 @@ func TestARefusalHasLinksOnlyToPagesThatExist(t *testing.T) {
 		expectAbsent(t, b.get(path), "/console/streams/", "/console/outcomes/")
 	}
 }
+
+func TestAStreamWithoutEventsOffersCommands(t *testing.T) {
+	const path, offer = "/console/streams/order/o-9", "command=place&amp;id=o-9"
+	b := newFixture(t)
+	b.login()
+	expectPage(t, b.get(path), http.StatusNotFound, "has no events yet", offer)
+	expectPage(t, b.get("/console/streams/customer/c-9"), http.StatusNotFound, "You cannot send a command")
+
+	b.api.responses["/v1/refusals"] = `{"items":[{"code":"unknown"}]}`
+	expectPage(t, b.get(path), http.StatusOK, "were refused", offer)
+
+	b.api.responses["/v1/orders/o-9/state"] = `403 {"code":"permission_denied"}`
+	expectPage(t, b.get(path), http.StatusNotFound, "has no events yet", offer)
+}

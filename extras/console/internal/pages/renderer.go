@@ -67,6 +67,9 @@ func (r *renderer) funcs() template.FuncMap {
 			return time.Date(year, month, day-days, 0, 0, 0, 0, time.UTC)
 		},
 
+		"sentence": func(text string) template.HTML { return r.call.zone.sentence(text) },
+		"tooltip":  func(text string) string { return r.call.zone.tooltip(text) },
+
 		"offers":     func() *offers { return r.call.offers() },
 		"ref":        func(address event.Address) streamRef { return r.call.refTo(address) },
 		"refusedRef": func(refusal api.Refusal) streamRef { return r.call.refToRefused(refusal) },

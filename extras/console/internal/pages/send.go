@@ -77,10 +77,28 @@ func (c *call) sendPage() error {
 		return c.renderSend(data)
 	}
 
+	known, err := c.initialInputs(data)
+	if err != nil {
+		return err
+	}
+
 	// Suggest an unused ID for a new stream, unless only the user knows with which partition key it must begin.
 	if data.ID == "" && !data.Aggregate.IsKeyed {
 		const randomDigits = 6 // the end of a generated command ID is random
 		data.ID = data.Aggregate.Name[:1] + "-" + data.Key[max(0, len(data.Key)-randomDigits):]
+	}
+
+	data.Fields = data.Catalog.fields(data.Command, known)
+	return c.renderSend(data)
+}
+
+// initialInputs returns what a new form is filled in with, in the shape of a result of readForm.
+func (c *call) initialInputs(data *sendData) (any, error) {
+	if data.Aggregate.Name == experimentAggregate && data.Command.Name == "define" && data.ID != "" {
+		var current results
+		err := c.get(resultsPath(data.ID), &current)
+		body := map[string]any{"plan": current.Plan}
+		return data.Catalog.toInputs(data.Command.Schema, body, c.zone), ignoreRejection(err)
 	}
 
 	known := map[string]any{}
@@ -88,8 +106,7 @@ func (c *call) sendPage() error {
 		known["customer"] = userInput(c.session.User) // customers may place only their own orders
 	}
 
-	data.Fields = data.Catalog.fields(data.Command, known)
-	return c.renderSend(data)
+	return known, nil
 }
 
 // sendData builds the page's data from URL or form parameters. It fails if there is no such command.

@@ -94,8 +94,19 @@ func renumber(text string, names map[string]string) string {
 			return path
 		}
 
+		return renumberAll(path)
+	})
+}
+
+// renumberAll is like renumber for the reason of a refusal, whose form is not known.
+func renumberAll(text string) string {
+	return itemPath.ReplaceAllStringFunc(text, func(path string) string {
 		path = itemIndex.ReplaceAllStringFunc(path, func(index string) string {
-			n, _ := strconv.Atoi(strings.Trim(index, "[]")) // the form has this item
+			n, err := strconv.Atoi(strings.Trim(index, "[]"))
+			if err != nil {
+				return index
+			}
+
 			return " " + strconv.Itoa(n+1)
 		})
 		return strings.ReplaceAll(path, ".", " ")

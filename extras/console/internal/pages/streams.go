@@ -218,7 +218,7 @@ func (c *call) stream() error {
 		return c.renderUnread(agg, id)
 	}
 	if isProblem && rejection.Status == http.StatusNotFound {
-		return c.missingStream(agg, id, err)
+		return c.missingStream(agg, id)
 	}
 	if err != nil {
 		return err
@@ -458,8 +458,12 @@ func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
 		return err
 	}
 	err := c.concurrently(loadState, loadPreviews)
-	if failure, _ := errors.AsType[*api.Problem](err); c.confirmation().isUnread(failure) {
+	failure, isProblem := errors.AsType[*api.Problem](err)
+	if c.confirmation().isUnread(failure) {
 		return c.renderUnread(agg, id)
+	}
+	if isProblem && failure.Status == http.StatusNotFound {
+		return c.renderMissing(data)
 	}
 	if err != nil {
 		return err

@@ -71,6 +71,7 @@ func parseViews() (views, error) {
 		"effect":      effectOf,
 		"streamNamed": jobs.ParseStreamName,
 		"nameRemark":  nameRemark,
+		"renumbered":  renumberAll,
 		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
 		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
