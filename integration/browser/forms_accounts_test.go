@@ -228,6 +228,12 @@ var accountCases = []formCase{
 		x.openAccountWithFactor()
 		x.submitForCodes(submission{button: accountButton("codes")})
 	}},
+	{form: "again.html #repeat", run: func(x *trial) {
+		x.openAccountWithFactor()
+		x.press(accountButton("codes"))
+		x.press(accountButton("codes"))
+		x.submitForCodes(submission{button: "#repeat button"})
+	}},
 	{form: "account.html /console/account/remove", run: func(x *trial) {
 		x.openAccountWithFactor()
 		x.submit(submission{button: accountButton("remove"), want: "The second factor has been removed."})

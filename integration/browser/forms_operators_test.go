@@ -60,6 +60,7 @@ var operatorCases = []formCase{
 		x.submit(submission{button: "#resume button", want: "The pause has ended."})
 	}},
 	{form: "consumer.html #rebuild", run: func(x *trial) {
+		x.forgetSession()              // and with it the rebuild of the previous trial
 		x.setPaused("customers", true) // so that the new version stays in the state "building"
 		x.submit(submission{button: "#rebuild button", want: "has been requested."})
 		x.expectCount("pipeline/versions", `"building"`, 1)
@@ -68,6 +69,7 @@ var operatorCases = []formCase{
 		x.setPaused("customers", false)
 	}},
 	{form: "consumer.html #cancel-rebuild", run: func(x *trial) {
+		x.forgetSession() // and with it the rebuild of the previous trial
 		x.setPaused("customers", true)
 		x.press("#rebuild button")
 		x.openWith("/console/pipeline/customers", `id="cancel-rebuild"`)
@@ -98,12 +100,7 @@ var operatorCases = []formCase{
 	{form: "seek.html #resume", run: func(x *trial) {
 		x.planSeek()
 		x.press("#execute button")
-		// Back repeats the seek, which the running consumer refuses.
-		x.submit(submission{
-			button:         "#resume button",
-			want:           "The pause has ended.",
-			errorAfterBack: "nothing was changed",
-		})
+		x.submit(submission{button: "#resume button", want: "The pause has ended."})
 	}},
 	{form: "jobs.html /console/jobs/retry", run: func(x *trial) {
 		x.openAsAdmin(x.deadJob())

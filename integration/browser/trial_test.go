@@ -141,6 +141,10 @@ func (x *trial) submit(form submission) {
 
 		x.fill(form.values...)
 		x.press(form.button)
+		if x.has("#repeat") { // The console asks before it repeats the action.
+			x.press("#earlier")
+		}
+
 		x.expectResult(form, true)
 	}
 }

@@ -74,13 +74,28 @@ func (c *call) account() error {
 // changeAccount performs an action on the user's own account.
 func (c *call) changeAccount() error {
 	action := c.r.PathValue("action")
-	if action == "delete" {
+	switch action {
+	case "delete":
 		return c.deleteAccount()
+	case "codes":
+		return c.perform(replaceCodes, func() (string, error) { return c.applyAccountChange(action) })
 	}
 
+	address, err := c.applyAccountChange(action)
+	if err != nil {
+		return err
+	}
+
+	return c.redirect(address)
+}
+
+var replaceCodes = action{warning: "Another set of recovery codes makes the ones that you got then invalid."}
+
+// applyAccountChange carries out an action, and returns the address of its result.
+func (c *call) applyAccountChange(action string) (string, error) {
 	shown := secrets{User: c.session.User}
 	if err := c.requestAccountChange(action, &shown); err != nil {
-		return err
+		return "", err
 	}
 
 	if action == "name" {
@@ -90,10 +105,10 @@ func (c *call) changeAccount() error {
 
 	if shown.Enrolment != nil || shown.RecoveryCodes != nil {
 		secretsCookie.set(c, shown) // They are far smaller than the limit of a cookie.
-		return c.redirect(Root + "/account?secrets=" + action)
+		return Root + "/account?secrets=" + action, nil
 	}
 
-	return c.redirect(Root + "/account?done=" + action)
+	return Root + "/account?done=" + action, nil
 }
 
 // requestAccountChange sends the request of an action, and stores the secrets of its response.

@@ -133,6 +133,7 @@ func (c *Console) routes() http.Handler {
 	private("GET "+Root+"/consumers", (*call).consumers)
 	private("GET "+Root+"/jobs", (*call).jobsPage)
 	private("GET "+Root+"/jobs/finished", (*call).finishedPage)
+	private("GET "+Root+"/jobs/result", (*call).jobReportPage)
 	private("GET "+Root+"/jobs/show", (*call).jobPage)
 	private("GET "+Root+"/jobs/plan-redo", withForm((*call).redoPage))
 	private("POST "+Root+"/jobs/plan-redo", withForm((*call).redoPage))

@@ -17,8 +17,7 @@ import (
 // changeConsumer carries out the action in the request's path.
 func (c *call) changeConsumer() error {
 	name, action := c.r.PathValue("name"), c.r.PathValue("action")
-	done := url.Values{"done": {action}}
-	var result operator.VersionResult
+	var version int
 	var err error
 	switch action {
 	case "pause":
@@ -27,9 +26,9 @@ func (c *call) changeConsumer() error {
 	case "resume":
 		_, err = callVerb(c, operatorapi.Resume, operator.ResumeRequest{Consumer: name, Yes: c.isTicked("yes")})
 	case "rebuild":
-		result, err = callVerb(c, operatorapi.Rebuild, operator.VersionRequest{Projection: name})
+		return c.rebuild(name)
 	case "cancel-rebuild":
-		result.Version, err = c.cancelRebuild(name)
+		version, err = c.cancelRebuild(name)
 	case "forget":
 		return c.forgetConsumer(name)
 	default:
@@ -39,11 +38,26 @@ func (c *call) changeConsumer() error {
 	if err != nil {
 		return err
 	}
-	if result.Version > 0 {
-		done.Set("version", strconv.Itoa(result.Version))
+
+	return c.redirect(consumerResultAddress(name, action, version))
+}
+
+// consumerResultAddress returns the address of a consumer's page that confirms an action. version can be 0.
+func consumerResultAddress(name, action string, version int) string {
+	done := url.Values{"done": {action}}
+	if version > 0 {
+		done.Set("version", strconv.Itoa(version))
 	}
 
-	return c.redirect(consumerPagePath(name) + "?" + done.Encode())
+	return consumerPagePath(name) + "?" + done.Encode()
+}
+
+func (c *call) rebuild(name string) error {
+	warning := "Another rebuild of " + name + " reads the whole log again."
+	return c.perform(action{warning: warning}, func() (string, error) {
+		result, err := callVerb(c, operatorapi.Rebuild, operator.VersionRequest{Projection: name})
+		return consumerResultAddress(name, "rebuild", result.Version), err
+	})
 }
 
 // cancelRebuild cancels the version that the form names, and returns its number. It leaves any other version alone,

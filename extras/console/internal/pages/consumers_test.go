@@ -142,8 +142,10 @@ func TestSeek(t *testing.T) {
 		b := newConsumersFixture(t)
 		b.api.responses["/v1/pipeline/billing/seek"] = `{"rejected":{"count":12,"confirmation":"abc"},` + plan
 		form := url.Values{"to": {"start"}, "repeatRejected": {"abc"}, "confirm": {"f00-7-9"}}
-		expectPage(t, b.post("/console/pipeline/billing/seek", form), http.StatusOK,
+		expectPage(t, b.post("/console/pipeline/billing/seek", toStart), http.StatusOK,
 			`name="repeatRejected" value="abc" required`, "Decide 12")
+		b.api.paths()
+		b.post("/console/pipeline/billing/seek", form)
 		expectPosts(t, b, "/v1/pipeline/billing/seek?confirm=f00-7-9&repeatRejected=abc&to=start&yes=true")
 	})
 
@@ -159,8 +161,15 @@ func TestSeek(t *testing.T) {
 		b := newConsumersFixture(t)
 		b.api.responses["/v1/pipeline/billing/seek"] = `{"executed":true,` + plan
 		p := b.post("/console/pipeline/billing/seek", url.Values{"to": {"start"}, "confirm": {"f00-7-9"}})
-		expectPage(t, p, http.StatusOK, "has been moved", "/resume")
+		for range 2 {
+			expectPage(t, b.get(p.to()), http.StatusOK, "has been moved", "/resume", "1,500", "<code>start</code>")
+		}
+
 		expectPosts(t, b, "/v1/pipeline/billing/seek?confirm=f00-7-9&to=start&yes=true")
+		expectPage(t, b.get(strings.Replace(p.to(), "billing", "webhooks", 1)), http.StatusOK, "no longer available")
+
+		b.api.responses["/v1/pipeline"] = `{"consumers":[{"name":"billing","kind":"outbound","state":"running"}]}`
+		expectAbsent(t, b.get(p.to()), "stays paused", "/resume")
 	})
 
 	t.Run("a plan that has changed needs a new confirmation", func(t *testing.T) {

@@ -3,7 +3,6 @@ package pages
 import (
 	"encoding/json"
 	"errors"
-	"net/http"
 	"net/url"
 	"strings"
 
@@ -37,7 +36,7 @@ func (c *call) previewJobChange() error {
 
 	filter := c.jobFilter()
 	if !filter.Has("id") && !filter.Has("state") { // An empty selection must not mean all jobs.
-		return badRequest("Tick at least one job.")
+		return c.returnToJobs()
 	}
 
 	var err error
@@ -63,56 +62,84 @@ func (c *call) previewJobChange() error {
 	return c.render("jobchange", page{Title: capitalize(data.Verb) + " jobs", Active: "jobs", Data: data})
 }
 
-// jobChangeResult is the data of the page that follows a confirmation.
-type jobChangeResult struct {
-	jobs.ChangeResult
+// returnToJobs shows the list in which no job was ticked. The form has the parameters of that list in "list", because
+// its own parameters select jobs.
+func (c *call) returnToJobs() error {
+	c.r = c.r.Clone(c.r.Context())
+	c.r.URL.RawQuery = c.r.URL.Query().Get("list")
+	c.failure = badRequest("Tick at least one job.")
+	c.failure.Title = "Nothing selected"
+	return c.jobsPage()
+}
+
+// jobFailureData is the data of the page that follows a confirmation that has failed.
+type jobFailureData struct {
 	Verb string
-	// Form lets the operator repeat the same plan after a Problem. A new plan of a redo would repeat its events twice.
+	// Form lets the operator repeat the same plan. A new plan of a redo would repeat its events twice.
 	Form    url.Values
 	Problem *api.Problem
 }
 
 // confirmJobChange carries out the plan of a retry, a drop or a redo.
 func (c *call) confirmJobChange() error {
-	data := &jobChangeResult{Verb: c.r.PathValue("verb"), Form: c.r.PostForm}
-	send, err := c.changeOfPlan(data.Verb)
+	verb := c.r.PathValue("verb")
+	change, err := c.changeOfPlan(verb)
 	if err != nil {
 		return err
 	}
 
-	result := page{Title: "Result of the " + data.Verb, Active: "jobs", Data: data}
-	data.ChangeResult, err = send()
-	if errors.As(err, &data.Problem) {
-		result.Status = min(data.Problem.Status, http.StatusInternalServerError) // as in call.fail
-	} else if err != nil {
+	err = c.perform(change.action, func() (string, error) {
+		result, err := change.send()
+		if err != nil {
+			return "", err
+		}
+
+		saved := &jobReport{ChangeResult: result, Verb: verb, TotalSkipped: len(result.Skipped)}
+		return saveReport(c, Root+"/jobs/result", report{Jobs: saved}, &saved.Skipped), nil
+	})
+	problem, isProblem := errors.AsType[*api.Problem](err)
+	if !isProblem {
 		return err
 	}
 
-	return c.render("jobchanged", result)
+	data := jobFailureData{Verb: verb, Form: c.r.PostForm, Problem: problem}
+	result := page{Title: "Result of the " + verb, Active: "jobs", Status: pageStatus(problem), Data: data}
+	return c.render("jobfailure", result)
 }
 
-// changeOfPlan returns the function that sends the plan in the parsed form to the API.
-func (c *call) changeOfPlan(verb string) (func() (jobs.ChangeResult, error), error) {
+// jobChange is a confirmed plan.
+type jobChange struct {
+	action action
+	send   func() (jobs.ChangeResult, error)
+}
+
+// changeOfPlan returns the plan in the parsed form.
+func (c *call) changeOfPlan(verb string) (change jobChange, err error) {
 	reason := strings.TrimSpace(c.r.PostForm.Get("reason"))
-	change := jobs.ChangeRequest{Reason: reason, Reviewed: c.isTicked("reviewed")}
+	request := jobs.ChangeRequest{Reason: reason, Reviewed: c.isTicked("reviewed")}
 	switch verb {
 	case "retry":
-		return withPlan(c, operatorapi.RetryJobs, change)
+		change.send, err = withPlan(c, operatorapi.RetryJobs, &request)
 	case "drop":
-		return withPlan(c, operatorapi.DropJobs, change)
+		change.send, err = withPlan(c, operatorapi.DropJobs, &request)
 	case "redo":
-		return withPlan(c, operatorapi.Redo, jobs.RedoRequest{Reason: reason})
+		redo := jobs.RedoRequest{Reason: reason}
+		change.send, err = withPlan(c, operatorapi.Redo, &redo)
+		change.action = redoAction(redo)
+	default:
+		err = notFound("This action does not exist.")
 	}
 
-	return nil, notFound("This action does not exist.")
+	return change, err
 }
 
+// withPlan adds the plan in the parsed form to a request, and returns the function that sends it.
 func withPlan[Request any](
-	c *call, verb operatorapi.Verb[Request, jobs.ChangeResult], request Request,
+	c *call, verb operatorapi.Verb[Request, jobs.ChangeResult], request *Request,
 ) (func() (jobs.ChangeResult, error), error) {
-	if err := json.Unmarshal([]byte(c.r.PostForm.Get("plan")), &request); err != nil {
+	if err := json.Unmarshal([]byte(c.r.PostForm.Get("plan")), request); err != nil {
 		return nil, badRequest("The form has no plan. Show the preview again. Nothing was changed.")
 	}
 
-	return func() (jobs.ChangeResult, error) { return callVerb(c, verb, request) }, nil
+	return func() (jobs.ChangeResult, error) { return callVerb(c, verb, *request) }, nil
 }

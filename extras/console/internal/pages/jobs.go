@@ -18,6 +18,8 @@ type jobsData struct {
 	Filter  url.Values
 	Pager   pager
 	Problem *api.Problem
+	// Query contains all parameters of the page.
+	Query string
 }
 
 // States returns the choices of the filter by state.
@@ -30,7 +32,7 @@ func (d *jobsData) Link(path string, pairs ...string) string { return linkWith(p
 
 // jobsPage shows the jobs of all consumers. It does not refresh itself, so that a tick stays with its job.
 func (c *call) jobsPage() error {
-	data := &jobsData{Filter: c.jobFilter()}
+	data := &jobsData{Filter: c.jobFilter(), Query: c.r.URL.RawQuery}
 	result := page{Title: "Jobs", Active: "jobs", Data: data}
 
 	var err error

@@ -151,7 +151,7 @@ func TestRepairJobs(t *testing.T) {
 
 		b.api.responses[jobsPath] = `{"total":2,"items":[{"id":"webhooks:a","revision":"r9"},` + waitingJob + `]}`
 		b.api.responses[jobsPath+"/drop"] = `{"skipped":[{"id":"webhooks:a","reason":"it has changed"}]}`
-		p := b.post("/console/jobs/drop?state=dead", url.Values{"plan": {plan}, "reason": {"settled"}})
+		p := b.get(b.post("/console/jobs/drop?state=dead", url.Values{"plan": {plan}, "reason": {"settled"}}).to())
 		assert.JSONEq(t, `{"jobs":[{"id":"webhooks:a","revision":"r1"}],"reason":"settled"}`, lastRequest(t, b).body)
 		expectPage(t, p, http.StatusOK, "applied to 0 jobs, and has skipped 1 job.", "it has changed")
 	})
@@ -164,6 +164,17 @@ func TestRepairJobs(t *testing.T) {
 
 	t.Run("no tick selects no job", func(t *testing.T) {
 		expectPage(t, newJobsFixture(t, list).get("/console/jobs/drop"), http.StatusBadRequest, "Tick at least one")
+	})
+
+	t.Run("no tick keeps the list and its filters", func(t *testing.T) {
+		b := newJobsFixture(t, list)
+		p := b.get("/console/jobs?consumer=webhooks&state=dead&cursor=n")
+		listed := lastRequest(t, b).path
+		for _, verb := range []string{"drop", "retry"} {
+			p = b.get("/console/jobs/" + verb + "?" + hiddenInputs(t, p, `action="/console/jobs/retry"`).Encode())
+			expectPage(t, p, http.StatusBadRequest, "Tick at least one", `value="webhooks:a"`, `value="webhooks"`)
+			assert.Equal(t, listed, lastRequest(t, b).path)
+		}
 	})
 
 	t.Run("a ticked job has finished", func(t *testing.T) {
@@ -216,7 +227,7 @@ func TestRedo(t *testing.T) {
 			"rejected":true}`, lastRequest(t, b).body)
 
 		b.api.responses[jobsPath+"/redo"] = `{"applied":1}`
-		p = b.post("/console/jobs/redo", url.Values{"plan": {planOf(t, p)}})
+		p = b.get(b.post("/console/jobs/redo", url.Values{"plan": {planOf(t, p)}}).to())
 		expectPage(t, p, http.StatusOK, "applied to 1 job.")
 		assert.JSONEq(t, `{"consumer":"mails","rejected":true,"events":[`+target+`]}`, lastRequest(t, b).body)
 	})

@@ -3,6 +3,7 @@ package pages
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -94,4 +95,17 @@ func redoSelectionOf(form url.Values, in zone) (jobs.RedoSelection, error) {
 	}
 
 	return selection, nil
+}
+
+// redoAction identifies a redo by its events, because Back shows a new plan for the same ones.
+func redoAction(request jobs.RedoRequest) action {
+	subject := []string{request.Consumer}
+	for _, e := range request.Events {
+		subject = append(subject, fmt.Sprintf("%s/%d@%d", e.Log, e.Partition, e.Offset))
+	}
+
+	return action{
+		subject: strings.Join(subject, " "),
+		warning: "Another redo makes " + request.Consumer + " handle the same events once more.",
+	}
 }

@@ -20,10 +20,20 @@ type seekData struct {
 	// Plan is nil before the form is sent, and if there can be no plan for the target.
 	Plan    *operator.SeekPlan
 	Problem *api.Problem
+	// Unlisted is the number of moves that a result omits.
+	Unlisted int
 }
 
-// seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the
-// field "confirm", with which the API executes exactly that plan.
+// seekReport is the result of a seek.
+type seekReport struct {
+	Consumer, To string
+	Plan         operator.SeekPlan
+	// Moves is the number of moves, of which Plan may have only the first.
+	Moves int
+}
+
+// seek shows the form that moves a consumer, or the result that the address names. For a POST, it also shows the plan.
+// Only the form below the plan has the field "confirm", with which the API executes exactly that plan.
 func (c *call) seek() error {
 	found, err := c.findConsumer()
 	if err != nil {
@@ -32,15 +42,42 @@ func (c *call) seek() error {
 
 	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.isTicked("all")}
 	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
-	if c.r.Method == http.MethodPost {
-		if err := c.requestSeek(data); errors.As(err, &data.Problem) {
+	switch {
+	case c.r.Method == http.MethodPost:
+		if c.r.PostForm.Get("confirm") == "" {
+			err = c.requestSeek(data)
+		} else if err = c.executeSeek(data); err == nil {
+			return nil
+		}
+
+		if errors.As(err, &data.Problem) {
 			result.Status = pageStatus(data.Problem)
 		} else if err != nil {
 			return err
 		}
+	case c.r.URL.Query().Has("result"):
+		saved := c.savedReport().Seek
+		if saved == nil || saved.Consumer != found.Name {
+			return c.renderLostReport()
+		}
+
+		data.To, data.Plan, data.Unlisted = saved.To, &saved.Plan, saved.Moves-len(saved.Plan.Moves)
 	}
 
 	return c.render("seek", result)
+}
+
+// executeSeek executes the plan that the form confirms. It has responded unless it returns an error.
+func (c *call) executeSeek(data *seekData) error {
+	return c.perform(action{}, func() (string, error) {
+		if err := c.requestSeek(data); err != nil {
+			return "", err
+		}
+
+		saved := &seekReport{Consumer: data.Consumer.Name, To: data.To, Plan: *data.Plan, Moves: len(data.Plan.Moves)}
+		saved.Plan.Rejected = nil // It can be long, and only a plan shows it.
+		return saveReport(c, data.Consumer.Path()+"/seek", report{Seek: saved}, &saved.Plan.Moves), nil
+	})
 }
 
 // requestSeek sets the plan, and executes it if the form confirms it. If the API refuses that, the error says why, and
