@@ -61,7 +61,9 @@ func (c *call) seek() error {
 			return c.renderLostReport()
 		}
 
-		data.To, data.Plan, data.Unlisted = saved.To, &saved.Plan, saved.Moves-len(saved.Plan.Moves)
+		data.To = saved.To
+		data.Plan = &saved.Plan
+		data.Unlisted = saved.Moves - len(saved.Plan.Moves)
 	}
 
 	return c.render("seek", result)
