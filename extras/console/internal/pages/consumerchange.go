@@ -81,6 +81,10 @@ func (c *call) cancelRebuild(name string) (int, error) {
 	}
 
 	_, err = callVerb(c, operatorapi.CancelRebuild, operator.VersionRequest{Projection: name})
+	if err == nil {
+		c.forgetAction(consumerPagePath(name)+"/rebuild", action{})
+	}
+
 	return version, err
 }
 

@@ -49,9 +49,8 @@ type againData struct {
 // redirects to the earlier result instead. The form needs the template "once".
 func (c *call) perform(a action, run func() (address string, _ error)) error {
 	path := c.r.URL.EscapedPath()
-	digest := sha256.Sum256([]byte(c.session.User + "\n" + path + "\n" + a.subject))
 	current := pastAction{
-		Digest: hex.EncodeToString(digest[:12]),
+		Digest: c.digestOf(path, a),
 		Key:    cmp.Or(c.r.PostForm.Get("once"), rand.Text()),
 		Time:   c.cfg.Now(),
 	}
@@ -84,4 +83,17 @@ func (c *call) perform(a action, run func() (address string, _ error)) error {
 
 	actionsCookie.set(c, slices.Insert(past[:min(len(past), maxPastActions-1)], 0, current))
 	return c.redirect(current.Result)
+}
+
+// forgetAction lets the user repeat an action that has been undone. path is the address of its form.
+func (c *call) forgetAction(path string, a action) {
+	if past, found := actionsCookie.get(c); found {
+		digest := c.digestOf(path, a)
+		actionsCookie.set(c, slices.DeleteFunc(past, func(p pastAction) bool { return p.Digest == digest }))
+	}
+}
+
+func (c *call) digestOf(path string, a action) string {
+	digest := sha256.Sum256([]byte(c.session.User + "\n" + path + "\n" + a.subject))
+	return hex.EncodeToString(digest[:12])
 }

@@ -82,6 +82,23 @@ func TestOnlyTheSameSuccessfulActionIsARepetition(t *testing.T) {
 	expectPage(t, redo(1), http.StatusOK, "You already did this")
 }
 
+func TestARebuildAfterACancellationIsNoRepetition(t *testing.T) {
+	const path = "/pipeline/orders/"
+	b := newConsumersFixture(t)
+	b.api.responses["/v1"+path+"rebuild"] = `{"version":2}`
+	b.api.responses["/v1"+path+"cancel-rebuild"] = `{"version":2}`
+	cancelAndRebuild := func(state string) page {
+		b.api.responses["/v1/pipeline/versions"] = `{"items":[
+			{"projection":"orders","version":2,"state":"` + state + `"}]}`
+		expectPage(t, b.post("/console"+path+"cancel-rebuild", url.Values{"version": {"2"}}), http.StatusSeeOther)
+		return b.post("/console"+path+"rebuild", nil)
+	}
+
+	b.post("/console"+path+"rebuild", nil)
+	expectPage(t, cancelAndRebuild("active"), http.StatusOK, "You already did this")
+	expectPage(t, cancelAndRebuild("building"), http.StatusSeeOther)
+}
+
 func TestAReloadShowsTheSameResult(t *testing.T) {
 	for _, verb := range []string{"retry", "drop", "redo"} {
 		t.Run(verb, func(t *testing.T) {
