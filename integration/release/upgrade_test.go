@@ -98,13 +98,13 @@ func TestSideBySideAndRollback(t *testing.T) {
 		Elasticsearch: containers.Elasticsearch(t).URL,
 	}, built)
 
-	rollOut := func(old server, program, data string) server {
+	rollOut := func(old server, program, data string, ignored ...string) server {
 		name := filepath.Base(program)
 		former := d.readAll(t)
 		d.program = program
 		d.must(t, "migrate")
 		started := d.serve(t, program, data)
-		d.awaitSame(t, former)
+		d.awaitSame(t, former, ignored...)
 
 		for _, process := range []server{old, started} {
 			d.use(process)
@@ -119,7 +119,9 @@ func TestSideBySideAndRollback(t *testing.T) {
 
 	current := rollOut(release, built.current, "current")
 	d.erase(t, "dropped") // the release must also respect an erasure by the current code
-	rollOut(current, built.release, "release")
+
+	// The streams of an operation are not stored, and the release does not derive them.
+	rollOut(current, built.release, "release", "streams")
 	d.continueWork(t)
 }
 
