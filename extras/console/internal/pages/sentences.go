@@ -31,7 +31,9 @@ func rewrite(text string, other func(string) string, at func(time.Time) string, 
 	var out strings.Builder
 	done := 0
 	for _, match := range sentencePart.FindAllStringSubmatchIndex(text, -1) {
-		timeStart, userStart, end := match[2], match[4], match[1]
+		end := match[1]
+		timeStart := match[2]
+		userStart := match[4]
 		if userStart >= 0 {
 			out.WriteString(other(text[done:userStart]) + user(text[userStart:end]))
 			done = end
