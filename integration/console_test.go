@@ -127,7 +127,7 @@ func testPeopleInConsole(t *testing.T, s *consoleSystem) {
 	assert.Contains(t, s.open("/console/streams/order/of-grace").text(), "(Grace <Hopper>)")
 
 	s.submit(s.open("/console/users/"+id), `/lock"`, "reason", "stolen")
-	assert.Contains(t, s.open("/console/operations").text(), "you user lock stolen Grace <Hopper>")
+	assert.Contains(t, s.open("/console/operations").text(), "you user lock Grace <Hopper> stolen")
 }
 
 func testPagingInConsole(t *testing.T, s *consoleSystem) {
