@@ -35,16 +35,6 @@ document.addEventListener("submit", (event) => {
 addEventListener("pageshow", () => { isSubmitting = false; });
 window.navigation?.addEventListener("navigateerror", () => { isSubmitting = false; });
 
-// If the next page arrives between the clicks of a double click, the second click hits whatever is now under the
-// pointer, such as Resume after Pause.
-let hasSeenFirstClick = false;
-document.addEventListener("click", (event) => {
-  hasSeenFirstClick ||= event.detail === 1;
-  if (event.detail < 2 || hasSeenFirstClick) return;
-  event.preventDefault();
-  event.stopPropagation();
-}, { capture: true });
-
 // After Back, the browser may show a page as it was. A login or a change of an account is then a new request, which the
 // server must not take for a repetition.
 addEventListener("pageshow", (event) => {
