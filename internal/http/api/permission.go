@@ -45,8 +45,14 @@ func WithRole(role string) Permission { return Permission{rule: withRole, role: 
 func (p Permission) Role() string { return p.role }
 
 func (p Permission) isValid() bool {
-	needsArgument := p.rule == allRows || p.rule == operatorOnly || p.rule == withRole
-	return p.rule != 0 && needsArgument == (p.action+p.role != "")
+	switch p.rule {
+	case allRows, operatorOnly:
+		return p.action != ""
+	case withRole:
+		return p.role != ""
+	default:
+		return p.rule != 0
+	}
 }
 
 // admitsAnonymous reports whether a request without credentials continues as the anonymous principal, to whom the

@@ -91,8 +91,9 @@ func number[T int | int64](value *T, param api.Param, mistake string) field {
 		}
 
 		n, err := strconv.ParseInt(call.Params.Text(param.Name), 10, 64)
-		minimum, maximum := param.Schema.Minimum, param.Schema.Maximum
-		if err != nil || minimum != nil && float64(n) < *minimum || maximum != nil && float64(n) > *maximum {
+		isTooLow := param.Schema.Minimum != nil && float64(n) < *param.Schema.Minimum
+		isTooHigh := param.Schema.Maximum != nil && float64(n) > *param.Schema.Maximum
+		if err != nil || isTooLow || isTooHigh {
 			call.Params.Fail(param.Name, mistake)
 		}
 

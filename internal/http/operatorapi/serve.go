@@ -82,7 +82,7 @@ func problemOf(ctx context.Context, err error, isChange bool) error {
 	case errors.Is(err, event.ErrNotFound):
 		return api.NewProblem(api.CodeNotFound, strings.TrimPrefix(err.Error(), event.ErrNotFound.Error()+": "))
 	case errors.Is(err, event.ErrInvalid):
-		return api.NewProblem(api.CodeMalformed, strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": "))
+		return api.NewProblem(api.CodeMalformed, api.ValidationMessage(err))
 	default:
 		problem = *api.ProblemOf(err)
 	}
