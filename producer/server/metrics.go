@@ -25,6 +25,7 @@ type processorMetrics struct {
 	panics              *prometheus.CounterVec
 	variants            *prometheus.CounterVec
 	denials             *prometheus.CounterVec
+	expired             *prometheus.CounterVec
 	// repairs is shared with other components, and is registered already.
 	repairs *prometheus.CounterVec
 }
@@ -58,6 +59,9 @@ func newProcessorMetrics(repairs *prometheus.CounterVec) *processorMetrics {
 				"In the last three cases, the default variant has decided.", "aggregate", "result"),
 		denials: metrics.NewCounter("cqrsflow_command_denials_total",
 			"Commands that were denied. The process logs the principal and the policy.", "aggregate", "code"),
+		expired: metrics.NewCounter("cqrsflow_commands_expired_total",
+			"Offsets of commands that Kafka deleted before they were decided. These commands have no outcome.",
+			"aggregate"),
 		repairs: repairs,
 	}
 }
@@ -66,7 +70,7 @@ func newProcessorMetrics(repairs *prometheus.CounterVec) *processorMetrics {
 func (m *processorMetrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.outcomes, m.transactionSeconds, m.transactionCommands, m.loadedStreams, m.restoreSeconds,
-		m.restoredEvents, m.causedRefusals, m.panics, m.variants, m.denials,
+		m.restoredEvents, m.causedRefusals, m.panics, m.variants, m.denials, m.expired,
 	}
 }
 
@@ -76,6 +80,7 @@ func (m *processorMetrics) hooks(aggregateNames []string) processor.Hooks {
 	for _, aggregate := range aggregateNames {
 		m.restoreSeconds.WithLabelValues(aggregate)
 		m.repairs.WithLabelValues(aggregate)
+		m.expired.WithLabelValues(aggregate)
 	}
 
 	return processor.Hooks{
@@ -99,6 +104,9 @@ func (m *processorMetrics) hooks(aggregateNames []string) processor.Hooks {
 		Denied:        func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
 		Repaired:      func(aggregate string) { m.repairs.WithLabelValues(aggregate).Inc() },
 		Panicked:      func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
+		Expired: func(aggregate string, offsets int64) {
+			m.expired.WithLabelValues(aggregate).Add(float64(offsets))
+		},
 	}
 }
 

@@ -47,7 +47,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	transactions := transactor{reactor: r, target: target, assignments: &assignments{}}
 	transactions.session, err = txn.Open(ctx, txn.Config{
 		Kafka:    r.cfg.Client,
-		Consumer: transactions.consumerOptions(cancel),
+		Consumer: r.consumerOptions(),
 		Producer: r.producerOptions(),
 		Group:    r.group,
 		ID:       r.group + "-" + r.cfg.Instance,
@@ -57,7 +57,16 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		Topics:   slices.Concat(r.deadLetterTopics(), targetPartitions.Topics()),
 		Assigned: transactions.onAssigned,
 		Revoked:  transactions.assignments.remove,
+		Starting: func(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
+			err := transactions.onStarting(ctx, offsets)
+			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
+				cancel(err)
+			}
 
+			return err
+		},
+
+		KeepMarkers:  true, // so that the committed offset passes a transaction's marker and lag becomes 0
 		SharedReader: r.cfg.Admin,
 		Unreadable:   target.unreadable(),
 		Repaired:     r.reportRepair,
@@ -94,36 +103,30 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// consumerOptions returns the options of the session's consumer. fail ends the session with an error.
-func (t *transactor) consumerOptions(fail context.CancelCauseFunc) []kgo.Opt {
-	cfg := &t.reactor.cfg
+// consumerOptions returns the options of a session's consumer.
+func (r *Reactor) consumerOptions() []kgo.Opt {
 	return []kgo.Opt{
-		kgo.ConsumeTopics(slices.Collect(maps.Keys(t.reactor.topics))...),
-		kgo.SessionTimeout(cfg.SessionTimeout),
-		kgo.HeartbeatInterval(min(time.Second, cfg.SessionTimeout/3)),
+		kgo.ConsumeTopics(slices.Collect(maps.Keys(r.topics))...),
+		kgo.SessionTimeout(r.cfg.SessionTimeout),
+		kgo.HeartbeatInterval(min(time.Second, r.cfg.SessionTimeout/3)),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
-		kgo.KeepControlRecords(),      // so that the committed offset passes a transaction's marker and lag becomes 0
-		kgo.AdjustFetchOffsetsFn(func(
-			ctx context.Context,
-			offsets map[string]map[int32]kgo.Offset,
-		) (map[string]map[int32]kgo.Offset, error) {
-			// The pause is read as a member. A process that was frozen during a seek thus does not run from the new
-			// offsets, and no further seek succeeds while it is a member.
-			err := cfg.CheckPause(ctx)
-			if err == nil {
-				err = t.commitStartOffsets(ctx, offsets)
-			}
-			if err == nil {
-				err = t.restoreAssigned(ctx, offsets)
-			}
-			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
-				fail(err)
-			}
-
-			return offsets, err
-		}),
 	}
+}
+
+// onStarting prepares newly assigned partitions before they are read from the offsets.
+func (t *transactor) onStarting(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
+	// The pause is read as a member. A process that was frozen during a seek thus does not run from the new offsets,
+	// and no further seek succeeds while it is a member.
+	if err := t.reactor.cfg.CheckPause(ctx); err != nil {
+		return err
+	}
+
+	if err := t.commitStartOffsets(ctx, offsets); err != nil {
+		return err
+	}
+
+	return t.restoreAssigned(ctx, offsets)
 }
 
 // onAssigned records that the group has been joined, and the membership for commitStartOffsets, which runs next.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -57,13 +57,8 @@ func NewFeed(connection []kgo.Opt, log *slog.Logger) *Feed {
 
 // newFeed returns a feed that is not shared. options are added to the options of its Kafka client.
 func newFeed(connection []kgo.Opt, log *slog.Logger, awaitMemory func(context.Context) int, options ...kgo.Opt) *Feed {
-	options = append(options,
-		// Reading starts at the sinks' checkpoints. Any other offset is an error.
-		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		// The commit markers of Kafka transactions occupy offsets. They must be delivered, so that a checkpoint can
-		// move past them and the lag becomes 0.
-		kgo.KeepControlRecords(),
-	)
+	// Reading starts at the sinks' checkpoints. Any other offset is an error.
+	options = append(options, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 
 	f := &Feed{connection: connection, options: options, log: log, awaitMemory: awaitMemory}
 	f.mu.isPaused = map[*subscription]bool{}
@@ -143,8 +138,8 @@ type cursor struct {
 // fetcher is the state of a feed's goroutine.
 type fetcher struct {
 	*Feed
-	// client is nil while the feed is not connected.
-	client *kafkaclient.Reader
+	// poller is nil while the feed is not connected.
+	poller *partitionlog.Poller
 	// started is when the client was created.
 	started time.Time
 	cursors map[partitionKey]*cursor
@@ -162,7 +157,7 @@ func (f *Feed) run(ended chan struct{}) {
 	for {
 		pollCtx, cancel := context.WithCancel(context.Background())
 		f.mu.Lock()
-		if len(f.mu.isPaused) == 0 && fetch.client == nil {
+		if len(f.mu.isPaused) == 0 && fetch.poller == nil {
 			f.mu.ended = nil
 			f.mu.wake = nil
 			f.mu.Unlock()
@@ -171,7 +166,7 @@ func (f *Feed) run(ended chan struct{}) {
 		}
 
 		var wanted map[partitionKey]*cursor // nil if the subscriptions are unchanged
-		if f.mu.changed || fetch.client == nil {
+		if f.mu.changed || fetch.poller == nil {
 			wanted = cursorsOf(f.mu.isPaused)
 		}
 
@@ -195,7 +190,7 @@ func (f *fetcher) poll(ctx context.Context) {
 	for _, c := range f.cursors {
 		if !c.paused {
 			maxRecords := f.awaitMemory(ctx)
-			f.deliver(f.client.PollRecords(ctx, maxRecords))
+			f.deliver(f.poller.Poll(ctx, maxRecords))
 			return
 		}
 	}
@@ -232,9 +227,9 @@ func (f *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
 		canKeepClient = canKeepClient && f.cursors[key] != nil && f.cursors[key].next <= target.next
 	}
 
-	if !canKeepClient && f.client != nil {
-		f.client.Close()
-		f.client = nil
+	if !canKeepClient && f.poller != nil {
+		f.poller.Close()
+		f.poller = nil
 		f.cursors = nil
 		if len(wanted) > 0 {
 			_ = backoff.Sleep(context.Background(), time.Until(f.started.Add(minRestartInterval)))
@@ -263,8 +258,8 @@ func (f *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
 	}
 
 	f.cursors = wanted
-	f.client.PauseFetchPartitions(pause)
-	f.client.ResumeFetchPartitions(resume)
+	f.poller.Client().PauseFetchPartitions(pause)
+	f.poller.Client().ResumeFetchPartitions(resume)
 	return true
 }
 
@@ -300,14 +295,21 @@ func (f *fetcher) connect(wanted map[partitionKey]*cursor) bool {
 		options = append(options, kgo.FetchMaxPartitionBytes(int32(partitionBytes)))
 	}
 
-	client, err := kafkaclient.NewReader(f.connection, options...)
+	poller, err := partitionlog.NewPoller(partitionlog.PollerConfig{
+		Kafka:    f.connection,
+		Consumer: options,
+		// The commit markers of Kafka transactions occupy offsets. They must be delivered, so that a checkpoint can
+		// move past them and the lag becomes 0.
+		KeepMarkers: true,
+		Log:         f.log,
+	})
 	if err != nil { // unlikely, because the group's client was created from the same options
 		f.log.Error("cannot create a Kafka client", "error", err)
 		_ = backoff.Sleep(context.Background(), time.Second)
 		return false
 	}
 
-	f.client = client
+	f.poller = poller
 	f.cursors = wanted
 	f.started = time.Now()
 	return true
@@ -329,7 +331,7 @@ func (f *fetcher) deliver(fetches kgo.Fetches) {
 				"topic", fetched.Topic, "partition", fetched.Partition, "error", fetched.Err)
 		case current != nil && !current.deliver(fetched):
 			delete(f.cursors, key)
-			f.client.PauseFetchPartitions(map[string][]int32{key.topic: {key.number}})
+			f.poller.Client().PauseFetchPartitions(map[string][]int32{key.topic: {key.number}})
 		}
 	})
 }

@@ -126,6 +126,11 @@ CqrsflowTornTransaction:
   severity: warning
   summary: '{{ "a torn transaction of {{ $labels.writer }} was repaired; the log names its commands; run cqrsflow verify" }}'
   runbook: torn-transaction
+CqrsflowCommandsExpired:
+  expr: sum by (namespace, aggregate) (increase(cqrsflow_commands_expired_total[15m]) > 0 or (cqrsflow_commands_expired_total unless cqrsflow_commands_expired_total offset 15m)) > 0
+  severity: critical
+  summary: '{{ "Kafka has deleted commands of {{ $labels.aggregate }} before they were decided; the log names their offsets" }}'
+  runbook: commands-timed-out
 CqrsflowTopicExpires:
   expr: max by (namespace, topic, setting) (cqrsflow_topic_expiring) > 0
   severity: critical

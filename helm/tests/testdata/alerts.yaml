@@ -19,6 +19,14 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 11m, exp_samples: [{labels: '{alertname="CqrsflowTornTransaction"}', value: 1}]}
       - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 40m}
+  - name: expired commands are found before the first scrape of their pod
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_commands_expired_total{namespace="n",pod="c-0",aggregate="order"}', values: '_x20 3x100'}
+      - {series: 'cqrsflow_commands_expired_total{namespace="n",pod="c-0",aggregate="customer"}', values: '_x20 0x100'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 11m, exp_samples: [{labels: '{alertname="CqrsflowCommandsExpired"}', value: 1}]}
+      - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 40m}
   - name: an events topic gets a retention, which is then removed
     interval: 30s
     input_series:

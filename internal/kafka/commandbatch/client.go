@@ -1,46 +1,38 @@
 package commandbatch
 
 import (
-	"fmt"
+	"bytes"
+	"io"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
-	// maxResponse is the memory after which the further batches of a fetch response are left for the next fetch, in
-	// bytes. A response can contain hundreds of batches that are each just within the limits.
+	// maxBatch limits the memory of a batch that a consumer decodes, in bytes. It must not exceed minRecordLimit, so
+	// that a consumer and Read return the same records.
+	maxBatch = 16 << 20
+	// maxResponse is the memory after which a consumer decodes no further batch of a fetch response, in bytes. A
+	// response can contain hundreds of batches that are each just within the limit.
 	maxResponse = 32 << 20
-	// maxPause is how long a full response delays those of other brokers. Its own broker may never be fetched again.
+	// maxPause is how long a full response affects those of other brokers. Its own broker may never be fetched again.
 	maxPause = time.Second
 )
 
-// errResponseFull wraps an error that the client retries, so that polls do not return it.
-var errResponseFull = fmt.Errorf("the batch is left for the next fetch: %w", kerr.ThrottlingQuotaExceeded)
-
-// ClientOptions returns the options for one client that consumes only commands topics. maxCommand is in bytes.
-func ClientOptions(maxCommand int) []kgo.Opt {
-	limiter := &responseLimiter{batches: NewDecompressor(maxCommand), byBroker: map[int32]int{}}
+// ClientOptions returns the options for one client that consumes only commands topics. If it does not decompress a
+// batch, a poll returns kgo.ErrDecompressTooLarge, and the client stops in that partition until it gets a new offset.
+//
+// Uncompressed batches need no limit, because the brokers limit their size.
+func ClientOptions() []kgo.Opt {
+	limiter := &responseLimiter{byBroker: map[int32]int{}}
 	return []kgo.Opt{kgo.WithDecompressor(limiter), kgo.WithHooks(limiter)}
-}
-
-// ReaderOptions returns the options for one client that reads one of cqrsflow's topics, and does not decide commands.
-func ReaderOptions(topic string) []kgo.Opt {
-	if !IsCommandsTopic(topic) {
-		return nil
-	}
-
-	return ClientOptions(AnyCommand)
 }
 
 // responseLimiter stops decompressing while a fetch response is full. The client does not say which response a batch
 // belongs to until it has been decompressed, so a full response stops those of all brokers.
 type responseLimiter struct {
-	batches Decompressor
-
 	mu sync.Mutex
 	// unassigned is the memory of the batches whose broker is not known yet. byBroker is the memory of each broker's
 	// current response.
@@ -51,20 +43,50 @@ type responseLimiter struct {
 	pausedUntil time.Time
 }
 
-// Decompress implements kgo.Decompressor.
+// Decompress implements kgo.Decompressor. Its only error is kgo.ErrMaxDecompress, because the client documents no
+// other. After a retriable error, for example, it drops the records that it has decoded, and does not fetch them again.
 func (l *responseLimiter) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	l.mu.Lock()
 	isPaused := time.Now().Before(l.pausedUntil)
 	l.mu.Unlock()
 	if isPaused {
-		return nil, errResponseFull
+		return nil, kgo.ErrMaxDecompress
 	}
 
-	records, memory, err := l.batches.decompress(src, codec)
+	records, ok := decompressSmall(src, codec)
+	memory := Measure(records).Memory()
+	if !ok || memory > maxBatch {
+		return nil, kgo.ErrMaxDecompress
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unassigned += memory
-	return records, err
+	return records, nil
+}
+
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+// decompressSmall returns the records of a batch, unless they are damaged or could take much memory.
+func decompressSmall(src []byte, codec kgo.CompressionCodecType) (records []byte, ok bool) {
+	if codec == kgo.CodecSnappy {
+		records, err := snappy.Decompress(src, codec)
+		return records, err == nil
+	}
+
+	const maxBytes = maxBatch / 2
+	buffer := buffers.Get().(*bytes.Buffer)
+	defer buffers.Put(buffer)
+	buffer.Reset()
+	err := withStream(src, codec, func(stream io.Reader) error {
+		_, err := buffer.ReadFrom(io.LimitReader(stream, maxBytes))
+		return err
+	})
+	if err != nil || buffer.Len() == maxBytes {
+		return nil, false
+	}
+
+	return bytes.Clone(buffer.Bytes()), true
 }
 
 // OnFetchBatchRead implements kgo.HookFetchBatchRead. The client calls it after each batch.

@@ -31,6 +31,8 @@ var (
 // withStream calls read with the decompressed bytes of src. The stream is valid only during the call.
 func withStream(src []byte, codec kgo.CompressionCodecType, read func(io.Reader) error) error {
 	switch codec {
+	case kgo.CodecNone:
+		return read(bytes.NewReader(src))
 	case kgo.CodecSnappy:
 		records, err := snappy.Decompress(src, codec)
 		if err != nil {

@@ -3,6 +3,7 @@ package kafkaclient
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,9 +29,11 @@ func WithLogger(log *slog.Logger) kgo.Opt { return kgo.WithLogger(&logger{log: l
 // warningInterval is the shortest time between two warnings with the same message.
 const warningInterval = 10 * time.Second
 
-// groupLoopError is the message with which a client logs an error of its consumer group. It needs no warning, because
-// the client also returns the error from a poll, whose caller handles it.
-const groupLoopError = "group manage loop errored"
+// isReturnedByPoll reports whether the client logs an error that it also returns from a poll. Such an error needs no
+// warning, because the caller of the poll handles it.
+func isReturnedByPoll(msg string) bool {
+	return msg == "group manage loop errored" || strings.HasPrefix(msg, "batch decompresses larger than")
+}
 
 // Level implements kgo.Logger.
 func (l *logger) Level() kgo.LogLevel {
@@ -44,7 +47,7 @@ func (l *logger) Level() kgo.LogLevel {
 // Log implements kgo.Logger.
 func (l *logger) Log(kafkaLevel kgo.LogLevel, msg string, keyvals ...any) {
 	level := slog.LevelDebug
-	if kafkaLevel == kgo.LogLevelError && msg != groupLoopError && l.allowWarning(msg) {
+	if kafkaLevel == kgo.LogLevelError && !isReturnedByPoll(msg) && l.allowWarning(msg) {
 		level = slog.LevelWarn
 	}
 

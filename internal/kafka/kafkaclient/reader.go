@@ -1,7 +1,6 @@
 package kafkaclient
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -46,12 +45,31 @@ func (r *Reader) Close() {
 // memory.
 func CloneRecord(r *kgo.Record) *kgo.Record {
 	clone := *r
-	clone.Key = bytes.Clone(r.Key)
-	clone.Value = bytes.Clone(r.Value)
 	clone.Headers = slices.Clone(r.Headers)
+	buf := make([]byte, 0, ContentSize(r)) // one allocation for all fields
+	copyOf := func(field []byte) []byte {
+		if field == nil {
+			return nil
+		}
+
+		buf = append(buf, field...)
+		return slices.Clip(buf[len(buf)-len(field):])
+	}
+	clone.Key = copyOf(r.Key)
+	clone.Value = copyOf(r.Value)
 	for i := range clone.Headers {
-		clone.Headers[i].Value = bytes.Clone(r.Headers[i].Value)
+		clone.Headers[i].Value = copyOf(r.Headers[i].Value)
 	}
 
 	return &clone
+}
+
+// ContentSize returns the number of bytes in a record's key, its value and the values of its headers.
+func ContentSize(r *kgo.Record) int {
+	size := len(r.Key) + len(r.Value)
+	for i := range r.Headers {
+		size += len(r.Headers[i].Value)
+	}
+
+	return size
 }

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -20,68 +18,45 @@ import (
 // earlier. If an offset no longer holds a committed record, At returns the records before that offset, and an error
 // that wraps event.ErrCorrupt. Other errors wrap event.ErrUnavailable or ctx.Err().
 func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offsets []int64) ([]*kgo.Record, error) {
-	// The offsets of a stream may be far apart. The client reads through gaps of up to maxGap offsets, and jumps over
-	// larger ones.
-	const maxGap = 2000
-	if len(offsets) == 0 {
-		return nil, nil
-	}
-
-	startAt := func(offset int64) map[string]map[int32]kgo.Offset {
-		return map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().At(offset)}}
-	}
-	reader, err := kafkaclient.NewReader(slices.Concat(opts, commandbatch.ReaderOptions(topic)),
-		kgo.ConsumePartitions(startAt(offsets[0])),
-		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		kgo.FetchMaxWait(100*time.Millisecond),
-		kgo.KeepControlRecords(),
-	)
+	client, err := kafkaclient.New(opts...)
 	if err != nil {
 		return nil, fmt.Errorf("read %s/%d again: %w", topic, partition, err)
 	}
-	defer reader.Close()
+	defer client.Close()
+
 	records := make([]*kgo.Record, 0, len(offsets))
 	for len(records) < len(offsets) {
-		fetches := reader.PollFetches(ctx)
-		if err := ctx.Err(); err != nil {
-			return nil, fmt.Errorf("read %s/%d@%d again: %w", topic, partition, offsets[len(records)], err)
-		}
-
-		if errs := fetches.Errors(); len(errs) > 0 {
-			err := errs[0].Err
-			if errors.Is(err, kerr.OffsetOutOfRange) {
-				return records, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
-					event.ErrCorrupt, topic, partition, offsets[len(records)])
+		wanted := nearOffsets(offsets[len(records):])
+		span := Span{Topic: topic, Partition: partition, From: wanted[0], To: wanted[len(wanted)-1] + 1}
+		err := Read(ctx, client, span, nil, func(rec *kgo.Record) error {
+			if len(wanted) > 0 && rec.Offset == wanted[0] {
+				records = append(records, kafkaclient.CloneRecord(rec))
+				wanted = wanted[1:]
 			}
 
-			return nil, fmt.Errorf("%w: read %s/%d again: %w", event.ErrUnavailable, topic, partition, err)
+			return nil
+		})
+		if err != nil && !errors.Is(err, kerr.OffsetOutOfRange) {
+			return nil, err
 		}
-
-		lastRead := int64(-1)
-		for it := fetches.RecordIter(); !it.Done() && len(records) < len(offsets); {
-			rec := it.Next()
-			lastRead = rec.Offset
-			want := offsets[len(records)]
-			if rec.Offset < want {
-				continue // between two wanted offsets
-			}
-
-			if rec.Offset > want || rec.Attrs.IsControl() {
-				return records, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
-					event.ErrCorrupt, topic, partition, want)
-			}
-
-			records = append(records, kafkaclient.CloneRecord(rec))
-		}
-
-		// Jump to the next wanted offset if it is far ahead.
-		if len(records) < len(offsets) && lastRead >= 0 && offsets[len(records)] > lastRead+maxGap {
-			reader.RemoveConsumePartitions(map[string][]int32{topic: {partition}})
-			reader.AddConsumePartitions(startAt(offsets[len(records)]))
+		if len(wanted) > 0 {
+			return records, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
+				event.ErrCorrupt, topic, partition, wanted[0])
 		}
 	}
 
 	return records, nil
+}
+
+// nearOffsets returns the first offsets, up to a gap that is faster to jump over than to read through.
+func nearOffsets(offsets []int64) []int64 {
+	const maxGap = 2000
+	count := 1
+	for count < len(offsets) && offsets[count] <= offsets[count-1]+maxGap {
+		count++
+	}
+
+	return offsets[:count]
 }
 
 // Existing is like At, but leaves out the offsets that hold no committed record. It returns the records by offset.

@@ -1,8 +1,11 @@
 package partitionlog
 
 import (
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"slices"
 	"time"
 
@@ -18,6 +21,7 @@ const (
 	lengthAt          = 8
 	batchOverhead     = lengthAt + 4 // the bytes that the length field does not count
 	magicAt           = 16
+	checksumAt        = 17
 	checksummedFrom   = 21
 	lastOffsetDeltaAt = 23
 	headerBytes       = 61
@@ -38,23 +42,6 @@ const (
 	logAppendTime = 1
 )
 
-// nextOffset returns the offset after the last complete batch. The result is never lower than next.
-func nextOffset(batches []byte, next int64) (int64, error) {
-	for {
-		batch, rest, err := firstBatch(batches)
-		if batch == nil || err != nil {
-			return next, err
-		}
-
-		reader := kbin.Reader{Src: batch}
-		firstOffset := reader.Int64()
-		reader.Src = batch[lastOffsetDeltaAt:]
-		lastOffset := firstOffset + int64(reader.Int32())
-		next = max(next, lastOffset+1)
-		batches = rest
-	}
-}
-
 // firstBatch returns the first complete batch, or nil if there is none. The broker may truncate the last batch of a
 // response.
 func firstBatch(batches []byte) (batch, rest []byte, err error) {
@@ -74,11 +61,26 @@ func firstBatch(batches []byte) (batch, rest []byte, err error) {
 	return batches[:size], batches[size:], nil
 }
 
+// offsetsOf returns the first offset of a batch, and the offset after its last record.
+func offsetsOf(batch []byte) (first, end int64) {
+	first = int64(binary.BigEndian.Uint64(batch))
+	lastDelta := int32(binary.BigEndian.Uint32(batch[lastOffsetDeltaAt:]))
+	return first, first + int64(lastDelta) + 1
+}
+
+// castagnoli is the table for CRC-32C, the checksum of batches.
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// isIntact reports whether a batch matches its checksum.
+func isIntact(batch []byte) bool {
+	return crc32.Checksum(batch[checksummedFrom:], castagnoli) == binary.BigEndian.Uint32(batch[checksumAt:])
+}
+
 // decoder decodes the records of batches. To avoid allocations, it reuses one kgo.Record for all of them.
 type decoder struct {
 	decompress kgo.Decompressor
-	// readsCommands is true for a commands topic, whose decompressor leaves out the records of an oversized batch.
-	readsCommands bool
+	// maxCommand is the size of the largest command, in bytes, if the decoder reads a commands topic. Otherwise it is 0.
+	maxCommand int
 	// buf is the reused buffer for decompressed batches.
 	buf    []byte
 	record kgo.Record
@@ -88,14 +90,15 @@ type decoder struct {
 	// includesAborted is true if the records of aborted transactions are decoded, too. isAborted then describes the
 	// current record.
 	includesAborted, isAborted bool
+	// includesMarkers is true if control records are decoded, too.
+	includesMarkers bool
 }
 
 func newDecoder(s Span) *decoder {
 	d := &decoder{record: kgo.Record{Topic: s.Topic, Partition: s.Partition}, aborting: map[int64]bool{}}
 	d.decompress = kgo.DefaultDecompressor(d)
-	d.readsCommands = commandbatch.IsCommandsTopic(s.Topic)
-	if d.readsCommands {
-		d.decompress = commandbatch.NewDecompressor(commandbatch.AnyCommand)
+	if commandbatch.IsCommandsTopic(s.Topic) {
+		d.maxCommand = commandbatch.AnyCommand
 	}
 
 	return d
@@ -107,11 +110,12 @@ func (d *decoder) GetDecompressBytes([]byte, kgo.CompressionCodecType) []byte { 
 // PutDecompressBytes implements kgo.PoolDecompressBytes. It is called if decompressing fails.
 func (d *decoder) PutDecompressBytes([]byte) {}
 
-// castagnoli is the table for CRC-32C, the checksum of batches.
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // decodeResponse calls visit with the records of a response, in order. The record is valid only during the call.
 func (d *decoder) decodeResponse(fetched response, visit func(*kgo.Record) error) error {
+	if fetched.isDamaged {
+		return d.visitDamaged(fetched, visit)
+	}
+
 	clear(d.aborting)
 	for batches := fetched.batches; ; {
 		raw, rest, err := firstBatch(batches)
@@ -125,11 +129,6 @@ func (d *decoder) decodeResponse(fetched response, visit func(*kgo.Record) error
 			return fmt.Errorf("a batch of %d bytes: %w", len(raw), err)
 		}
 
-		if sum := crc32.Checksum(raw[checksummedFrom:], castagnoli); uint32(batch.CRC) != sum {
-			return fmt.Errorf("the batch at offset %d is damaged: its checksum is %x, not %x",
-				batch.FirstOffset, sum, uint32(batch.CRC))
-		}
-
 		lastOffset := batch.FirstOffset + int64(batch.LastOffsetDelta)
 		// Mark the producers whose aborted transaction begins in this batch or before it.
 		for len(fetched.aborted) > 0 && fetched.aborted[0].FirstOffset <= lastOffset {
@@ -138,86 +137,103 @@ func (d *decoder) decodeResponse(fetched response, visit func(*kgo.Record) error
 		}
 
 		attrs := uint16(batch.Attributes)
-		if attrs&controlBit != 0 {
+		isMarker := attrs&controlBit != 0
+		if isMarker {
 			delete(d.aborting, batch.ProducerID) // whether it commits or aborts, the transaction has ended
-			continue
 		}
 
 		transactional := attrs&transactionalBit != 0
 		d.isAborted = transactional && d.aborting[batch.ProducerID]
-		if d.isAborted && !d.includesAborted {
+		if (d.isAborted && !d.includesAborted) || (isMarker && !d.includesMarkers) {
 			continue
 		}
 
 		d.record.ProducerID = batch.ProducerID
 		d.record.ProducerEpoch = batch.ProducerEpoch
+		d.record.LeaderEpoch = batch.PartitionLeaderEpoch
 		d.record.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{
 			Transactional: transactional,
+			Control:       isMarker,
 			TimestampType: int8(attrs >> timestampTypeShift & 1),
 		})
-		if err := d.decodeBatch(visit); err != nil {
+		if d.maxCommand > 0 && !isMarker {
+			err = d.decodeCommands(visit)
+		} else {
+			err = d.decodeBatch(visit)
+		}
+		if err != nil {
 			return err
 		}
 	}
 }
 
-// decodeBatch calls visit with each record of d.batch. KIP-98 describes the format under "RecordBatch" and "Record".
+func (d *decoder) codec() kgo.CompressionCodecType {
+	return kgo.CompressionCodecType(d.batch.Attributes & codecMask)
+}
+
+// decodeBatch calls visit with each record of d.batch.
 func (d *decoder) decodeBatch(visit func(*kgo.Record) error) error {
-	batch := &d.batch
-	rec := &d.record
-	data := batch.Records
-	if codec := kgo.CompressionCodecType(batch.Attributes & codecMask); codec != kgo.CodecNone {
+	data := d.batch.Records
+	if codec := d.codec(); codec != kgo.CodecNone {
 		var err error
 		if data, err = d.decompress.Decompress(data, codec); err != nil {
-			return fmt.Errorf("the batch at offset %d: %w", batch.FirstOffset, err)
+			return fmt.Errorf("the batch at offset %d: %w", d.batch.FirstOffset, err)
 		}
 
 		d.buf = data[:0]
 	}
 
 	records := kbin.Reader{Src: data}
-	for range batch.NumRecords {
-		if d.readsCommands && len(records.Src) == 0 {
-			break
+	for range d.batch.NumRecords {
+		if _, err := d.decodeRecord(records.Span(int(records.Varint())), math.MaxInt); err != nil {
+			return fmt.Errorf("the batch at offset %d: %w", d.batch.FirstOffset, err)
 		}
 
-		size := int(records.Varint())
-		fields := kbin.Reader{Src: records.Span(size)}
-		fields.Int8() // attributes, which are not used
-		timestampDelta := fields.Varlong()
-		rec.Offset = batch.FirstOffset + int64(fields.Varint())
-		rec.Timestamp = time.UnixMilli(batch.FirstTimestamp + timestampDelta)
-		if rec.Attrs.TimestampType() == logAppendTime {
-			rec.Timestamp = time.UnixMilli(batch.MaxTimestamp)
-		}
-
-		rec.Key = fields.VarintBytes()
-		rec.Value = fields.VarintBytes()
-		headerCount := int(fields.VarintArrayLen())
-		if headerCount > len(fields.Src) {
-			return fmt.Errorf("the record at offset %d has %d headers in %d bytes",
-				rec.Offset, headerCount, len(fields.Src))
-		}
-
-		rec.Headers = slices.Grow(rec.Headers[:0], headerCount)[:headerCount]
-		for i := range rec.Headers {
-			header := &rec.Headers[i]
-			// The key usually equals the key in the previous record, so comparing saves an allocation.
-			if key := fields.VarintBytes(); header.Key != string(key) {
-				header.Key = string(key)
-			}
-
-			header.Value = fields.VarintBytes()
-		}
-
-		if !records.Ok() || !fields.Ok() {
-			return fmt.Errorf("the record at offset %d is damaged", rec.Offset)
-		}
-
-		if err := visit(rec); err != nil {
+		if err := visit(&d.record); err != nil {
 			return err
 		}
 	}
 
 	return nil
+}
+
+var errDamagedRecord = errors.New("a record is damaged")
+
+// decodeRecord sets d.record to a record of d.batch, with at most maxHeaders of its headers. It returns the number of
+// all its headers. KIP-98 describes the format under "Record".
+func (d *decoder) decodeRecord(encoded []byte, maxHeaders int) (headerCount int, _ error) {
+	rec := &d.record
+	fields := kbin.Reader{Src: encoded}
+	fields.Int8() // attributes, which are not used
+	timestampDelta := fields.Varlong()
+	rec.Offset = d.batch.FirstOffset + int64(fields.Varint())
+	rec.Timestamp = time.UnixMilli(d.batch.FirstTimestamp + timestampDelta)
+	if rec.Attrs.TimestampType() == logAppendTime {
+		rec.Timestamp = time.UnixMilli(d.batch.MaxTimestamp)
+	}
+
+	rec.Key = fields.VarintBytes()
+	rec.Value = fields.VarintBytes()
+	headerCount = int(fields.VarintArrayLen())
+	if headerCount < 0 || headerCount > len(fields.Src) {
+		return 0, errDamagedRecord
+	}
+
+	kept := min(headerCount, maxHeaders)
+	rec.Headers = slices.Grow(rec.Headers[:0], kept)[:kept]
+	for i := range rec.Headers {
+		header := &rec.Headers[i]
+		// The key usually equals the key in the previous record, so comparing saves an allocation.
+		if key := fields.VarintBytes(); header.Key != string(key) {
+			header.Key = string(key)
+		}
+
+		header.Value = fields.VarintBytes()
+	}
+
+	if !fields.Ok() {
+		return 0, errDamagedRecord
+	}
+
+	return headerCount, nil
 }

@@ -1,6 +1,7 @@
 package partitionlog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -29,10 +30,21 @@ type fetcher struct {
 	leaderEpoch int32
 	// uncommitted makes the responses include open transactions.
 	uncommitted bool
+	// lastEpoch is the leader epoch of the record before the fetched offset, or unknownEpoch. With it, a fetch fails if
+	// the log has lost that record (KIP-320).
+	lastEpoch int32
+	// damaged is the last batch that did not match its checksum.
+	damaged []byte
 }
 
 func newFetcher(client *kgo.Client, span Span) *fetcher {
-	return &fetcher{client: client, topic: span.Topic, partition: span.Partition, leader: unknownLeader}
+	return &fetcher{
+		client:    client,
+		topic:     span.Topic,
+		partition: span.Partition,
+		leader:    unknownLeader,
+		lastEpoch: unknownEpoch,
+	}
 }
 
 const (
@@ -49,16 +61,23 @@ const (
 // unknownLeader is the value of fetcher.leader until the leader has been looked up.
 const unknownLeader = -1
 
+// unknownEpoch stands for a leader epoch that is not known.
+const unknownEpoch = -1
+
 // response contains the batches of one fetch.
 type response struct {
 	batches []byte
 	// aborted lists the aborted transactions among the batches, ordered by their first offset.
 	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction
-	// next is the offset after the batches.
-	next int64
+	// from is the offset that was fetched, and next is the offset after the batches.
+	from, next int64
+	// Instead of batches, a response can say that the offsets [from, next) have been deleted, or are in a batch that
+	// does not match its checksum.
+	isDeleted, isDamaged bool
 	// stable is the last stable offset at the time of the fetch. All transactions before it have ended.
-	stable int64
-	err    error
+	stable        int64
+	highWatermark int64
+	err           error
 }
 
 // run fetches the offsets [from, to), and sends the responses to out. It fetches the next response while the receiver
@@ -137,6 +156,7 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (fetched response
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.Partition = f.partition
 	partition.CurrentLeaderEpoch = f.leaderEpoch
+	partition.LastFetchedEpoch = f.lastEpoch
 	partition.FetchOffset = offset
 	partition.PartitionMaxBytes = fetchBytes
 	topic.Topic = f.topic
@@ -165,17 +185,64 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (fetched response
 		return fetched, err
 	}
 
+	if result.DivergingEpoch.EndOffset >= 0 {
+		return fetched, fmt.Errorf("the log has lost the records from offset %d on: %w",
+			result.DivergingEpoch.EndOffset, kerr.OffsetOutOfRange)
+	}
+
 	fetched = response{
-		batches: result.RecordBatches,
-		aborted: result.AbortedTransactions,
-		next:    offset,
-		stable:  result.LastStableOffset,
+		aborted:       result.AbortedTransactions,
+		from:          offset,
+		next:          offset,
+		stable:        result.LastStableOffset,
+		highWatermark: result.HighWatermark,
 	}
 	slices.SortFunc(fetched.aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return int(a.FirstOffset - b.FirstOffset)
 	})
-	fetched.next, err = nextOffset(fetched.batches, offset)
+	err = f.addBatches(&fetched, result.RecordBatches)
 	return fetched, err
+}
+
+// addBatches adds the complete batches to a response, up to the first one that is damaged.
+func (f *fetcher) addBatches(fetched *response, batches []byte) error {
+	for remaining := batches; ; {
+		batch, rest, err := firstBatch(remaining)
+		if batch == nil || err != nil {
+			return err
+		}
+
+		if !isIntact(batch) && fetched.next > fetched.from {
+			return nil // the next response begins with this batch
+		}
+		if !isIntact(batch) {
+			return f.markDamaged(fetched, batch, rest)
+		}
+
+		_, end := offsetsOf(batch)
+		fetched.next = max(fetched.next, end)
+		fetched.batches = batches[:len(batches)-len(rest)]
+		remaining = rest
+	}
+}
+
+// markDamaged makes a response stand for a damaged batch, which rest follows. The damage may have happened in transit,
+// so markDamaged fails unless the previous attempt has returned the same bytes.
+func (f *fetcher) markDamaged(fetched *response, batch, rest []byte) error {
+	if !bytes.Equal(batch, f.damaged) {
+		f.damaged = batch
+		return fmt.Errorf("the batch at offset %d does not match its checksum", fetched.from)
+	}
+
+	// The header may be damaged, too, and must not claim the offsets of later batches.
+	_, end := offsetsOf(batch)
+	if len(rest) >= headerBytes {
+		end, _ = offsetsOf(rest)
+	}
+
+	fetched.isDamaged = true
+	fetched.next = max(fetched.from+1, min(end, fetched.highWatermark))
+	return nil
 }
 
 // skipDeleted continues at the start of the log if retention has deleted the record at offset. Otherwise it returns
@@ -189,7 +256,7 @@ func (f *fetcher) skipDeleted(ctx context.Context, offset int64, outOfRangeErr e
 		return response{}, outOfRangeErr
 	}
 
-	return response{next: starts[f.topic]}, nil
+	return response{from: offset, next: starts[f.topic], isDeleted: true}, nil
 }
 
 // findLeader looks up the partition's leader, its epoch and the topic's ID.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // Unread describes the first record of a span that a reader of committed records gets or waits for.
@@ -48,6 +50,10 @@ func FirstUnread(ctx context.Context, client *kgo.Client, span Span) (unread Unr
 func (u *Unread) scan(fetched response, isOpen bool) error {
 	if fetched.err != nil {
 		return fetched.err
+	}
+
+	if fetched.isDamaged {
+		return fmt.Errorf("%w: %w", event.ErrUnavailable, damageIn(fetched))
 	}
 
 	aborting := map[int64]bool{}

@@ -1,6 +1,7 @@
-// Package partitionlog reads one partition of a topic between two offsets, to rebuild a state from the log.
+// Package partitionlog reads partitions without skipping a record. [Read] reads one partition between two offsets, for
+// example to rebuild a state from the log. A [Poller] follows many partitions as they grow.
 //
-// A new owner of the partition must be sure that no former owner can add records to the range that it reads. So it
+// A new owner of a partition must be sure that no former owner can add records to the range that it reads. So it
 // takes these steps in this order:
 //
 //  1. Call StableOffset for the group. Afterwards, no former owner can commit. (A client that joins the group waits for

@@ -34,8 +34,11 @@ type Config struct {
 	// Kafka contains the options that all clients share: seed brokers, TLS, SASL and hooks.
 	Kafka []kgo.Opt
 	// Consumer contains further options for the consumer, such as its topics and timeouts. It must not set the
-	// callbacks for assigned, revoked or lost partitions.
+	// callbacks for assigned, revoked or lost partitions, or kgo.AdjustFetchOffsetsFn.
 	Consumer []kgo.Opt
+	// KeepMarkers and MaxCommand are those of partitionlog.PollerConfig. Optional.
+	KeepMarkers bool
+	MaxCommand  int
 	// Producer contains further options for the producers. Optional.
 	Producer []kgo.Opt
 	// Group is the consumer group.
@@ -66,12 +69,17 @@ type Config struct {
 	// but it can no longer be committed unless its offsets have already been accepted. Poll waits for both functions.
 	Assigned func(consumer *kgo.Client, partitions map[string][]int32)
 	Revoked  func(partitions map[string][]int32)
+	// Starting is called after Assigned with the offsets at which the new partitions will be read, and may change them.
+	// After an error, the member joins the group again. Optional.
+	Starting func(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error
 }
 
 // Session is a member of a consumer group that writes in transactions. Create it with [Open], and call Poll and Begin
 // in a loop. Only one goroutine may use a Session and its transactions, except for Transaction.ReadBack.
 type Session struct {
-	cfg      Config
+	cfg Config
+	// poller returns the records of consumer.
+	poller   *partitionlog.Poller
 	consumer *kgo.Client
 	// killConsumer ends the consumer without waiting for the brokers.
 	killConsumer context.CancelFunc
@@ -154,20 +162,30 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 		return nil, fmt.Errorf("%w: create a client for the group %s: %w", event.ErrConfig, cfg.Group, err)
 	}
 
-	consumer, err := kafkaclient.New(slices.Concat(cfg.Kafka, cfg.Consumer, []kgo.Opt{
+	options := append(slices.Clip(cfg.Consumer),
 		kgo.WithContext(consumerCtx),
 		kgo.ConsumerGroup(cfg.Group),
 		kgo.Balancers(balance.Spread()),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.DisableAutoCommit(),
 		kgo.BlockRebalanceOnPoll(), // only until Poll returns
 		kgo.OnPartitionsAssigned(s.onAssigned),
+		kgo.AdjustFetchOffsetsFn(s.onStarting),
 		kgo.OnPartitionsRevoked(s.onRevoked),
 		kgo.OnPartitionsLost(s.onLost),
 		// Idle producers do not reconnect after a broker has restarted, so the consumer looks for hanging transactions
 		// as well.
 		kgo.WithHooks(&gate{cfg: &s.cfg, off: s.restricted}, &s.consumerRequests, &s.outage),
-	})...)
+	)
+
+	s.mu.Lock() // the consumer's callbacks need the poller
+	defer s.mu.Unlock()
+	s.poller, err = partitionlog.NewPoller(partitionlog.PollerConfig{
+		Kafka:       cfg.Kafka,
+		Consumer:    options,
+		KeepMarkers: cfg.KeepMarkers,
+		MaxCommand:  cfg.MaxCommand,
+		Log:         cfg.Hanging.Log,
+	})
 	if err != nil {
 		kill()
 		s.closeChecker()
@@ -175,7 +193,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 		return nil, fmt.Errorf("%w: create the consumer of the group %s: %w", event.ErrConfig, cfg.Group, err)
 	}
 
-	s.consumer = consumer
+	s.consumer = s.poller.Client()
 	s.killConsumer = kill
 	return s, nil
 }
@@ -204,6 +222,7 @@ func (s *Session) Consumer() *kgo.Client { return s.consumer }
 // Close revokes all partitions, leaves the group and closes the clients. Its error is that of [Member.Leave].
 func (s *Session) Close() error {
 	defer s.closeChecker()
+	defer s.poller.Close()
 	defer s.killConsumer()
 	s.stopProducers()
 	member := Member{
@@ -228,27 +247,31 @@ func (s *Session) Poll(ctx context.Context, maxRecords int) kgo.Fetches {
 	// A hanging transaction can block the consumer itself, so this cannot wait for Begin, which reports the error.
 	_ = s.recoverFromOutage(ctx)
 
-	fetches := s.consumer.PollRecords(ctx, maxRecords)
-	// No callback runs until AllowRebalance, so the records belong to the membership that is read here.
-	defer s.consumer.AllowRebalance()
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.polledAs = s.mu.assignedAs
-	clear(s.mu.revoked)
-	s.mu.uncommitted.add(fetches)
-	return fetches
+	return s.poll(ctx, maxRecords, func() {
+		s.polledAs = s.mu.assignedAs
+		clear(s.mu.revoked)
+	})
 }
 
 // PollMore is like Poll, but adds to the last poll: the next transaction is not committed if the group has rebalanced
 // since that poll.
 func (s *Session) PollMore(ctx context.Context, maxRecords int) kgo.Fetches {
-	fetches := s.consumer.PollRecords(ctx, maxRecords)
-	defer s.consumer.AllowRebalance()
+	return s.poll(ctx, maxRecords, func() {})
+}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.uncommitted.add(fetches)
+// poll waits for records or errors. It calls onTake while it holds s.mu, together with taking the records, so that they
+// belong to the membership that onTake sees.
+func (s *Session) poll(ctx context.Context, maxRecords int, onTake func()) (fetches kgo.Fetches) {
+	for len(fetches) == 0 {
+		polled := s.poller.Wait(ctx, maxRecords)
+		s.mu.Lock()
+		fetches = s.poller.Take(polled)
+		s.mu.uncommitted.add(fetches)
+		onTake()
+		s.mu.Unlock()
+		s.consumer.AllowRebalance()
+	}
+
 	return fetches
 }
 
@@ -262,6 +285,23 @@ func (s *Session) onAssigned(_ context.Context, consumer *kgo.Client, partitions
 	}
 	s.mu.Unlock()
 	s.cfg.Assigned(consumer, partitions)
+}
+
+// onStarting is the consumer's callback with the group's offsets in the new partitions.
+func (s *Session) onStarting(
+	ctx context.Context,
+	offsets map[string]map[int32]kgo.Offset,
+) (map[string]map[int32]kgo.Offset, error) {
+	if s.cfg.Starting != nil {
+		if err := s.cfg.Starting(ctx, offsets); err != nil {
+			return nil, err
+		}
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.poller.Start(offsets)
+	return offsets, nil
 }
 
 // onRevoked is the consumer's callback for partitions that the group has taken away. The consumer also calls it without
@@ -278,6 +318,7 @@ func (s *Session) onRevoked(_ context.Context, _ *kgo.Client, partitions map[str
 	}
 
 	s.mu.uncommitted.remove(partitions)
+	s.poller.Forget(partitions)
 	s.mu.Unlock()
 	s.cfg.Revoked(partitions)
 }
@@ -319,6 +360,6 @@ func (s *Session) markCommitted() {
 func (s *Session) rewind() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.consumer.SetOffsets(s.mu.uncommitted.starts())
+	s.poller.Seek(s.mu.uncommitted.starts())
 	clear(s.mu.uncommitted)
 }

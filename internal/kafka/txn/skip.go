@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Gap is a range of an input partition that has only markers and aborted records, so that no poll returns any of it.
+// Gap is a range of an input partition that has only markers, and aborted or deleted records, so that
+// no poll returns any of it.
 type Gap struct {
 	Input   Input
 	TopicID [16]byte

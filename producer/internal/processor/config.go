@@ -164,6 +164,8 @@ type Hooks struct {
 	Repaired func(aggregate string)
 	// Panicked is called when an aggregate's Decide or Evolve has panicked.
 	Panicked func(aggregate string)
+	// Expired is called when Kafka has deleted a number of offsets of a commands topic before they were read.
+	Expired func(aggregate string, offsets int64)
 }
 
 // instanceName matches the valid values of Config.Instance.

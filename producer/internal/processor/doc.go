@@ -47,6 +47,8 @@
 //   - A record's offset is known only after it has been produced, so heads and checkpoints take it from the record.
 //   - Every command gets an outcome. A malformed record, a panic of the aggregate or an unreadable stream rejects that
 //     command, not its batch. A command that crashes the process is reported at the next start (poison.go).
+//   - The polls return a record for each offset that is neither a marker nor aborted (partitionlog.Poller), or report
+//     that the offset has expired (gap.go).
 //
 // A partition is used by one goroutine at a time: by its follower, by the restoring goroutine, or by its worker.
 //
@@ -78,10 +80,6 @@
 // ten minutes. If its Kafka user may not describe the topics' settings, it halves its own limit until Kafka accepts the
 // records.
 //
-// The processor discards the value of a record that is in a batch beyond the limits of docs/reference/limits.md, has
-// too many headers, or is larger than both 16 MiB and the largest command plus 1 MiB. It then cannot verify the
-// record's signature, so a sender with a service key gets no reply.
-//
-// If a compressed batch has more than 100,000 records, or their keys and headers alone come near the memory limit, only
-// its last command gets an outcome.
+// The processor discards the value of a record that is larger than both 16 MiB and the largest command plus 1 MiB. It
+// then cannot verify the record's signature, so a sender with a service key gets no reply.
 package processor

@@ -44,22 +44,25 @@ func TestOversizedCommandsAreRefusedAndTheirNeighboursDecided(t *testing.T) {
 	}
 	sendBatch(paddedDeposit(960_000, 0), paddedDeposit(960_001, 0), paddedDeposit(20<<20, 0),
 		paddedDeposit(20, 1000), paddedDeposit(20, 999))
-	tooMany := make([]*kgo.Record, 100_001)
-	for i := range tooMany {
-		tooMany[i] = paddedDeposit(20, 0)
+	const many = 2000 // together, they are too large for the consumer
+	large := make([]*kgo.Record, many)
+	for i := range large {
+		large[i] = paddedDeposit(40_000, 0)
 	}
 
-	sendBatch(tooMany...)
+	sendBatch(large...)
 
 	l.startProcessor(func(c *Config) { c.Logger = quiet })
 	outcome := l.do(l.publisher(), command("a", "deposit"), amount(1))
-	require.Equal(t, event.Version(3), outcome.Version, "two neighbours and this command are accepted")
+	require.Equal(t, event.Version(2+many+1), outcome.Version, "only the oversized commands are refused")
+	outcomeRecords := l.committedRecords(accountTopics.Outcomes)
+	require.Len(t, outcomeRecords, int(end)+1)
 	var outcomes []byte
-	for _, record := range l.committedRecords(accountTopics.Outcomes) {
+	for _, record := range outcomeRecords {
 		outcomes = append(outcomes, record.Value...)
 	}
 
-	for _, reason := range []string{"value has 960001 bytes", "far more than", "1001 headers", "100000 records"} {
+	for _, reason := range []string{"value has 960001 bytes", "far more than", "1001 headers"} {
 		require.Contains(t, string(outcomes), reason)
 	}
 
@@ -69,5 +72,5 @@ func TestOversizedCommandsAreRefusedAndTheirNeighboursDecided(t *testing.T) {
 		offsets = append(offsets, record.Offset)
 		return nil
 	}))
-	require.Equal(t, []int64{0, 1, 2, 3, 4, end - 1}, offsets, "other readers see the same records")
+	require.Len(t, offsets, int(end), "other readers see the same records")
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -105,6 +106,11 @@ func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Durat
 func (w *worker) handleFetchErrors(sessionCtx context.Context, client *kgo.Client, fetches kgo.Fetches) {
 	fetches.EachError(func(topic string, number int32, err error) {
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+			return
+		}
+
+		if expired, ok := errors.AsType[*partitionlog.ExpiredError](err); ok {
+			w.skipExpired(expired.Span)
 			return
 		}
 

@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/maxsize"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/commandbatch"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/producer/internal/processor/internal/store"
 )
@@ -106,16 +105,16 @@ func (w *worker) sessionConfig(sessionCtx context.Context, offsets kadm.TopicsSe
 	cfg := &w.p.cfg
 	return txn.Config{
 		Kafka: cfg.Kafka,
-		Consumer: append(commandbatch.ClientOptions(maxsize.Command(cfg.EventBytes)),
+		Consumer: []kgo.Opt{
 			kgo.ConsumeTopics(slices.Collect(maps.Keys(w.p.types))...),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 			kgo.FetchMaxWait(fetchWait),
 			kgo.FetchMaxBytes(int32(cfg.BatchBytes)),
 			kgo.SessionTimeout(cfg.SessionTimeout),
 			kgo.HeartbeatInterval(min(heartbeatInterval, cfg.SessionTimeout/3)),
-			kgo.RebalanceTimeout(cfg.TransactionTimeout+rejoinTimeout),
+			kgo.RebalanceTimeout(cfg.TransactionTimeout + rejoinTimeout),
 			kgo.WithHooks(groupErrorHook{w, sessionCtx}),
-		),
+		},
 		Producer: []kgo.Opt{kgo.ProducerBatchMaxBytes(int32(cfg.producerBatchBytes()))},
 		Group:    cfg.group,
 		ID:       w.id,
@@ -126,7 +125,9 @@ func (w *worker) sessionConfig(sessionCtx context.Context, offsets kadm.TopicsSe
 		Assigned: func(consumer *kgo.Client, partitions map[string][]int32) {
 			w.onAssigned(sessionCtx, consumer, partitions)
 		},
-		Revoked: w.onRevoked,
+		Revoked:    w.onRevoked,
+		Starting:   startAtZero,
+		MaxCommand: maxsize.Command(cfg.EventBytes),
 	}
 }
 

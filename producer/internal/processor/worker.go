@@ -70,7 +70,7 @@ type worker struct {
 		renew bool
 		// unconfirmed is set if readBack has failed.
 		unconfirmed bool
-		// gaps are the ranges that reportGap has passed to the worker.
+		// gaps are the ranges that passGap has passed to the worker.
 		gaps []txn.Gap
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
@@ -28,10 +29,14 @@ func (p *KafkaTransport) run() {
 		return
 	}
 
-	reader, err := kafkaclient.NewReader(p.cfg.Kafka,
-		kgo.ConsumePartitions(startOffsets),
-		kgo.FetchMaxWait(time.Second), // after a leader change, a partition waits until the current fetch returns
-	)
+	reader, err := partitionlog.NewPoller(partitionlog.PollerConfig{
+		Kafka: p.cfg.Kafka,
+		Consumer: []kgo.Opt{
+			kgo.ConsumePartitions(startOffsets),
+			kgo.FetchMaxWait(time.Second), // after a leader change, a partition waits until the current fetch returns
+		},
+		Log: p.cfg.Logger,
+	})
 	if err != nil {
 		p.cfg.Logger.Error("publisher: outcomes cannot be read", "error", err)
 		p.stop(fmt.Errorf("publisher: outcomes cannot be read: %w", err))
@@ -48,7 +53,7 @@ func (p *KafkaTransport) run() {
 		return record.ParseOutcome(rec, aggregateByTopic[rec.Topic], &names)
 	}
 	for {
-		fetches := reader.PollFetches(ctx)
+		fetches := reader.Poll(ctx, 0)
 		if ctx.Err() != nil {
 			return
 		}

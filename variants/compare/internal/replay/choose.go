@@ -15,14 +15,10 @@ func chooseStreams(
 	ctx context.Context, cfg *Config, topics *logs, onRead func(int64),
 ) (map[event.StreamKey]bool, error) {
 	chosen := selection{selected: map[event.StreamKey]bool{}}
-	withoutEvents := &logs{commands: topics.commands, outcomes: topics.outcomes}
+	withoutEvents := &logs{client: topics.client, commands: topics.commands, outcomes: topics.outcomes}
 	for partition := range topics.commands {
-		commands, err := openJoin(cfg, withoutEvents, partition, onRead)
-		if err != nil {
-			return nil, err
-		}
-
-		err = chosen.offerAll(ctx, cfg, commands)
+		commands := openJoin(ctx, cfg, withoutEvents, partition, onRead)
+		err := chosen.offerAll(ctx, cfg, commands)
 		commands.close()
 		if err != nil {
 			return nil, err

@@ -21,7 +21,7 @@ import (
 // concurrent use.
 type join struct {
 	aggregate                  string
-	commands, outcomes, events *spanReader
+	commands, outcomes, events spanReader
 	names                      record.Names
 	cipher                     personal.Cipher
 
@@ -32,36 +32,30 @@ type join struct {
 	// lastOutcome and lastEvent are the command offsets in the last outcome and the last event. They must never
 	// decrease.
 	lastOutcome, lastEvent int64
+	// firstCommand is the offset at which the commands topic begins.
+	firstCommand int64
 	// lostBefore is an offset in the events topic. The commands of all earlier events were lost with the commands
 	// topic. The command offsets in these events are invalid, because new commands have reused them.
 	lostBefore int64
 }
 
 // openJoin opens the topics of a partition. The caller must close the join.
-func openJoin(cfg *Config, topics *logs, partition int32, onRead func(int64)) (*join, error) {
-	j := &join{aggregate: cfg.Log.Name, cipher: cfg.Cipher}
+func openJoin(ctx context.Context, cfg *Config, topics *logs, partition int32, onRead func(int64)) *join {
+	j := &join{aggregate: cfg.Log.Name, cipher: cfg.Cipher, firstCommand: topics.commands[partition].From}
 	if recovery := topics.recoveries.Of(cfg.Log.Name, partition); recovery != nil && recovery.Commands != nil {
 		j.lostBefore = recovery.Commands.Events
 	}
 
-	var errs [3]error
-	j.commands, errs[0] = newSpanReader(cfg.Kafka, topics.commands[partition], onRead)
-	j.outcomes, errs[1] = newSpanReader(cfg.Kafka, topics.outcomes[partition], onRead)
-	j.events, errs[2] = newSpanReader(cfg.Kafka, topics.events[partition], onRead)
-	if err := errors.Join(errs[:]...); err != nil {
-		j.close()
-		return nil, err
-	}
-
-	return j, nil
+	j.commands = newSpanReader(ctx, topics.client, topics.commands[partition], onRead)
+	j.outcomes = newSpanReader(ctx, topics.client, topics.outcomes[partition], onRead)
+	j.events = newSpanReader(ctx, topics.client, topics.events[partition], onRead)
+	return j
 }
 
 func (j *join) close() {
-	for _, reader := range []*spanReader{j.commands, j.outcomes, j.events} {
-		if reader != nil {
-			reader.close()
-		}
-	}
+	j.commands.close()
+	j.outcomes.close()
+	j.events.close()
 }
 
 // lostCommand replaces the offset of a command that was lost.
@@ -120,7 +114,7 @@ func (j *join) next(
 	onOrphan func(*recordedEvent) error,
 ) (ok bool, err error) {
 	*into = recordedCommand{events: into.events[:0]}
-	command, err := j.commands.nextRecord(ctx)
+	command, err := j.commands.nextRecord()
 	if err != nil {
 		return false, err
 	}
@@ -148,7 +142,7 @@ func (j *join) next(
 	}
 
 	for {
-		outcome, err := j.peekOutcome(ctx)
+		outcome, err := j.peekOutcome()
 		if err != nil {
 			return false, err
 		}
@@ -190,7 +184,7 @@ func (j *join) peekEvent(ctx context.Context) (*recordedEvent, error) {
 	}
 
 	if len(j.decrypted) == 0 {
-		next, err := j.readEvent(ctx)
+		next, err := j.readEvent()
 		if err != nil || next == nil || !personal.IsEncrypted(next.Data) {
 			j.event = next
 			return next, err
@@ -215,7 +209,7 @@ func (j *join) decryptFrom(ctx context.Context, first *recordedEvent) ([]*record
 	events := []*recordedEvent{first}
 	encrypted := []*event.Envelope{&first.Envelope}
 	for len(events) < eventsPerDecryption {
-		next, err := j.readEvent(ctx)
+		next, err := j.readEvent()
 		if err != nil {
 			return nil, err
 		}
@@ -238,9 +232,9 @@ func (j *join) decryptFrom(ctx context.Context, first *recordedEvent) ([]*record
 }
 
 // readEvent reads the next event from its topic, or returns nil at the end.
-func (j *join) readEvent(ctx context.Context) (*recordedEvent, error) {
+func (j *join) readEvent() (*recordedEvent, error) {
 	for {
-		eventRecord, err := j.events.nextRecord(ctx)
+		eventRecord, err := j.events.nextRecord()
 		if eventRecord == nil || err != nil {
 			return nil, err
 		}
@@ -265,9 +259,9 @@ func (j *join) readEvent(ctx context.Context) (*recordedEvent, error) {
 }
 
 // peekOutcome returns the next outcome without consuming it, or nil at the end.
-func (j *join) peekOutcome(ctx context.Context) (*wire.Outcome, error) {
+func (j *join) peekOutcome() (*wire.Outcome, error) {
 	for j.outcome == nil {
-		outcomeRecord, err := j.outcomes.nextRecord(ctx)
+		outcomeRecord, err := j.outcomes.nextRecord()
 		if outcomeRecord == nil || err != nil {
 			return nil, err
 		}

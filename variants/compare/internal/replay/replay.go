@@ -145,7 +145,7 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 	at := rec.times(r.cfg.Log, &r.names)
 	if !r.begun && !at.decided.IsZero() {
 		r.begun = true
-		if r.join.commands.from > 0 { // earlier commands no longer exist
+		if r.join.firstCommand > 0 { // earlier commands no longer exist
 			r.tally.since = at.decided
 		}
 	}

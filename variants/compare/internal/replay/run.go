@@ -9,10 +9,12 @@ import (
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -22,7 +24,8 @@ const progressInterval = 1024
 
 // logs contains the partitions of the three topics, with their offsets when the comparison began.
 type logs struct {
-	commands, outcomes, events map[int32]span
+	client                     *kgo.Client
+	commands, outcomes, events map[int32]partitionlog.Span
 	// recoveries describe the partitions that have lost data, and the offsets at which they continue.
 	recoveries topology.Recoveries
 }
@@ -44,12 +47,18 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 
-	topics, err := openLogs(ctx, &cfg)
+	client, err := kafkaclient.New(cfg.Kafka...)
+	if err != nil {
+		return nil, fmt.Errorf("%w: compare: %w", event.ErrConfig, err)
+	}
+	defer client.Close()
+
+	topics, err := openLogs(ctx, client, &cfg)
 	if err != nil {
 		return nil, err
 	}
 
-	if err := cfg.chooseVariants(ctx, topics.outcomes); err != nil {
+	if err := cfg.chooseVariants(ctx, topics); err != nil {
 		return nil, err
 	}
 
@@ -117,10 +126,10 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 }
 
 // countOffsets returns the total length of the partitions of some topics.
-func countOffsets(topics ...map[int32]span) (count int64) {
+func countOffsets(topics ...map[int32]partitionlog.Span) (count int64) {
 	for _, spans := range topics {
 		for _, s := range spans {
-			count += max(0, s.to-s.from)
+			count += max(0, s.To-s.From)
 		}
 	}
 
@@ -135,10 +144,7 @@ func (r *replay) runPartition(
 	excluded *[2]atomic.Bool,
 	onRead func(int64),
 ) (err error) {
-	r.join, err = openJoin(r.cfg, topics, r.partition, onRead)
-	if err != nil {
-		return err
-	}
+	r.join = openJoin(ctx, r.cfg, topics, r.partition, onRead)
 	defer r.join.close()
 
 	for i := range r.evaluators {
@@ -152,15 +158,11 @@ func (r *replay) runPartition(
 // openLogs reads the offsets of the topics. It reads the end of the outcomes topic first, so that the events of all
 // these outcomes are before the end that it then reads for the events topic. The exception is a Kafka transaction that
 // is being committed at that moment (see recordedCommand.incomplete).
-func openLogs(ctx context.Context, cfg *Config) (*logs, error) {
-	client, err := kafkaclient.New(cfg.Kafka...)
-	if err != nil {
-		return nil, fmt.Errorf("%w: compare: %w", event.ErrConfig, err)
-	}
-	defer client.Close()
+func openLogs(ctx context.Context, client *kgo.Client, cfg *Config) (*logs, error) {
 	admin := kadm.NewClient(client)
 	topics := topology.TopicsOf(cfg.Prefix, cfg.Log.Name)
-	out := &logs{}
+	out := &logs{client: client}
+	var err error
 	if out.outcomes, err = listSpans(ctx, admin, topics.Outcomes); err != nil {
 		return nil, err
 	}
@@ -199,8 +201,8 @@ func (l *logs) skipLostCommands(aggregate string) {
 
 		commands := l.commands[partition]
 		outcomes := l.outcomes[partition]
-		commands.from = max(commands.from, recovery.Commands.Next)
-		outcomes.from = max(outcomes.from, recovery.Commands.Outcomes)
+		commands.From = max(commands.From, recovery.Commands.Next)
+		outcomes.From = max(outcomes.From, recovery.Commands.Outcomes)
 		l.commands[partition] = commands
 		l.outcomes[partition] = outcomes
 	}

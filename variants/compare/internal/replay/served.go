@@ -5,6 +5,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
@@ -22,11 +26,11 @@ func (t *task) servedVariant(cfg *Config) string {
 }
 
 // chooseVariants fills in Control and Candidate.
-func (c *Config) chooseVariants(ctx context.Context, outcomes map[int32]span) error {
+func (c *Config) chooseVariants(ctx context.Context, topics *logs) error {
 	names := c.Type.Variants()
 	c.Control = cmp.Or(c.Control, c.Served)
 	if c.Control == "" {
-		live, err := liveVariant(ctx, c, outcomes)
+		live, err := liveVariant(ctx, c, topics)
 		if err != nil {
 			return err
 		}
@@ -45,10 +49,10 @@ func (c *Config) chooseVariants(ctx context.Context, outcomes map[int32]span) er
 }
 
 // liveVariant returns the default variant of the compared type in the latest decision, or "" if no outcome records one.
-func liveVariant(ctx context.Context, cfg *Config, outcomes map[int32]span) (string, error) {
+func liveVariant(ctx context.Context, cfg *Config, topics *logs) (string, error) {
 	var latest wire.Outcome
-	for _, partition := range outcomes {
-		last, err := lastDecision(ctx, cfg, partition)
+	for _, partition := range topics.outcomes {
+		last, err := lastDecision(ctx, topics.client, cfg.Log.Name, partition)
 		if err != nil {
 			return "", err
 		}
@@ -66,33 +70,24 @@ const firstWindow = 256
 
 // lastDecision returns the last outcome of a partition that records the default variants, or a zero outcome. It reads
 // backwards in growing windows, because a repeated import ends with any number of outcomes without a decision.
-func lastDecision(ctx context.Context, cfg *Config, outcomes span) (last wire.Outcome, err error) {
-	for size := int64(firstWindow); outcomes.from < outcomes.to && last.DefaultVariants == "" && err == nil; size *= 8 {
+func lastDecision(
+	ctx context.Context, client *kgo.Client, log string, outcomes partitionlog.Span,
+) (last wire.Outcome, err error) {
+	var names record.Names
+	visit := func(rec *kgo.Record) error {
+		outcome, err := record.ParseOutcome(kafkaclient.CloneRecord(rec), log, &names)
+		if err == nil && outcome.DefaultVariants != "" {
+			last = outcome
+		}
+
+		return nil
+	}
+	for size := int64(firstWindow); outcomes.From < outcomes.To && last.DefaultVariants == "" && err == nil; size *= 8 {
 		window := outcomes
-		window.from = max(outcomes.from, outcomes.to-size)
-		outcomes.to = window.from
-		last, err = lastDecisionIn(ctx, cfg, window)
+		window.From = max(outcomes.From, outcomes.To-size)
+		outcomes.To = window.From
+		err = partitionlog.Read(ctx, client, window, nil, visit)
 	}
 
 	return last, err
-}
-
-func lastDecisionIn(ctx context.Context, cfg *Config, window span) (last wire.Outcome, err error) {
-	reader, err := newSpanReader(cfg.Kafka, window, func(int64) {})
-	if err != nil {
-		return last, err
-	}
-	defer reader.close()
-
-	var names record.Names
-	for {
-		rec, err := reader.nextRecord(ctx)
-		if rec == nil || err != nil {
-			return last, err
-		}
-
-		if outcome, err := record.ParseOutcome(rec, cfg.Log.Name, &names); err == nil && outcome.DefaultVariants != "" {
-			last = outcome
-		}
-	}
 }

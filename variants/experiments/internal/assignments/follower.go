@@ -18,7 +18,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
@@ -97,11 +96,12 @@ func (f *Follower) Loaded() <-chan struct{} { return f.loaded }
 
 // Run follows the events until ctx ends, and then returns nil.
 func (f *Follower) Run(ctx context.Context) error {
-	client, err := kafkaclient.NewReader(f.cfg.Kafka,
-		kgo.ConsumeTopics(f.topic),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.KeepControlRecords(), // the last record is a transaction marker
-	)
+	client, err := partitionlog.NewPoller(partitionlog.PollerConfig{
+		Kafka:       f.cfg.Kafka,
+		Consumer:    []kgo.Opt{kgo.ConsumeTopics(f.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())},
+		KeepMarkers: true, // the last record is a transaction marker
+		Log:         f.cfg.Logger,
+	})
 	if err != nil {
 		return fmt.Errorf("%w: assignments: Kafka client: %w", event.ErrConfig, err)
 	}
@@ -109,7 +109,7 @@ func (f *Follower) Run(ctx context.Context) error {
 
 	// unread contains the end offset of each partition that has not been read to its end yet. The Follower is ready
 	// once the map is empty.
-	unread := f.waitForEndOffsets(ctx, kadm.NewClient(client.Client))
+	unread := f.waitForEndOffsets(ctx, kadm.NewClient(client.Client()))
 	for ctx.Err() == nil {
 		if len(unread) == 0 {
 			if ready, _ := f.Ready(); !ready {
@@ -117,7 +117,7 @@ func (f *Follower) Run(ctx context.Context) error {
 			}
 		}
 
-		fetches := client.PollFetches(ctx)
+		fetches := client.Poll(ctx, 0)
 		if ctx.Err() != nil || fetches.IsClientClosed() {
 			break
 		}
