@@ -95,7 +95,7 @@ func TestBackupSavesTheAccounts(t *testing.T) {
 		expect(t, 1, "is inside the backup's folder", withKeys,
 			"backup", dir, "--accounts-file", filepath.Join(dir, "accounts"))
 		expect(t, 1, "the events are saved, but not the user accounts", servers, "backup", dir)
-		expect(t, 0, "No accounts file was checked", nil, "backup", dir, "--verify")
+		expect(t, 0, "No accounts file was decrypted", nil, "backup", dir, "--verify")
 		expect(t, 0, "has 3 users", nil, "backup", dir, "--verify", "--identity-keys-file", keysFile)
 		expect(t, 1, "needs identity.keys", servers, "restore", dir, "--prefix", "keyless")
 	})
@@ -108,10 +108,16 @@ func TestBackupSavesTheAccounts(t *testing.T) {
 		assert.Equal(t, 1, erasures)
 	})
 
-	t.Run("a backup without the file is restored", func(t *testing.T) {
+	t.Run("a backup without its file fails, unless the accounts are left out", func(t *testing.T) {
 		alone := filepath.Join(t.TempDir(), "alone")
 		require.NoError(t, os.CopyFS(alone, os.DirFS(dir)))
-		expect(t, 0, "No accounts file was read", servers, "restore", alone, "--prefix", "alone")
+		const missing = "alone.accounts is missing"
+		expect(t, 1, missing, nil, "backup", alone, "--verify")
+		expect(t, 1, missing, withKeys, "backup", alone, "--verify")
+		expect(t, 1, missing, withKeys, "restore", alone, "--prefix", "alone")
+
+		expect(t, 0, "INCREMENT", nil, "backup", alone, "--verify", "--without-accounts")
+		expect(t, 0, "Restored and compared", servers, "restore", alone, "--prefix", "alone", "--without-accounts")
 	})
 
 	t.Run("after a loss, the file is kept, and an older one brings back no erased user", func(t *testing.T) {

@@ -29,7 +29,7 @@ type backupCmd struct {
 	KeyFile         string           `type:"path" placeholder:"FILE" help:"File for the keys of personal data, outside the backup directory. Each backup replaces it. Required if the program has personal data. With --verify, the file is checked, too."`
 	WithoutKeyFile  bool             `help:"Do not save the keys of personal data, because they are saved in another way."`
 	AccountsFile    string           `type:"path" placeholder:"FILE" help:"File for the user accounts, outside the backup directory. Each backup replaces it. The default is the directory's path followed by .accounts."`
-	WithoutAccounts bool             `help:"Do not save or verify the user accounts."`
+	WithoutAccounts bool             `help:"Do not save or verify the user accounts. Without this flag, --verify fails if the backup lacks its accounts file."`
 	Settings        cmdline.Settings `embed:""`
 }
 
@@ -76,7 +76,8 @@ func (c *backupCmd) Run(env *cmdline.Env) error {
 		if accounts := latest.AccountsFile; accounts != nil {
 			fmt.Fprintf(w, "The accounts file %s has %s.\n", accounts.Path, countOf(int(accounts.Users), "user"))
 		} else if c.Verify && env.Program.AccountsBackup() != nil {
-			fmt.Fprintln(w, "No accounts file was checked. That needs the file and the setting identity.keys.")
+			fmt.Fprintln(w, "No accounts file was decrypted and checked. That needs the setting identity.keys, and a "+
+				"backup with user accounts.")
 		}
 
 		printGaps(w, latest.Increment)
@@ -136,10 +137,7 @@ func (c *backupCmd) verify(env *cmdline.Env, steps *cmdline.Steps) (reports []in
 	}
 
 	// Copies of the folder can be verified where there are no secrets.
-	if c.AccountsFile != "" || settings.Has(identityKeys) {
-		reports[len(reports)-1].AccountsFile, err = backup.VerifyAccounts(system, c.Dir)
-	}
-
+	reports[len(reports)-1].AccountsFile, err = backup.VerifyAccounts(system, c.Dir, settings.Has(identityKeys))
 	return reports, err
 }
 
@@ -230,7 +228,7 @@ type restoreCmd struct {
 	restoreFlags
 	Path            string           `arg:"" type:"path" help:"A backup directory, or the events of another event store as a JSON Lines file or a directory of such files."`
 	EmptyReadModels bool             `help:"Empty the read models in PostgreSQL that were built from the previous log, so that they are rebuilt. User accounts are kept."`
-	WithoutAccounts bool             `help:"Do not restore the user accounts."`
+	WithoutAccounts bool             `help:"Do not restore the user accounts. Without this flag, restore fails if the backup lacks its accounts file."`
 	Settings        cmdline.Settings `embed:""`
 }
 

@@ -78,7 +78,11 @@ func (c Config) Part() cqrsflow.Part {
 		},
 		Recovery: program.RecoveryHooks{
 			AccountsBackup: &program.AccountsBackup{
-				Save: saveAccounts, Verify: verifyAccounts, Restore: restoreAccounts,
+				Log:     user.Name,
+				IsEmpty: hasNoAccounts,
+				Save:    saveAccounts,
+				Verify:  verifyAccounts,
+				Restore: restoreAccounts,
 			},
 			DatabaseLost: accountdb.MarkRestored,
 		},

@@ -53,8 +53,20 @@ func connectStore(ctx context.Context, settings *config.Settings) (_ *accountdb.
 	return accountdb.New(pool, settings.General.Prefix, nil), pool.Close, nil
 }
 
+// hasNoAccounts implements program.AccountsBackup.IsEmpty.
+func hasNoAccounts(ctx context.Context, settings *config.Settings) (bool, error) {
+	store, release, err := connectStore(ctx, settings)
+	if err != nil {
+		return false, err
+	}
+	defer release()
+	return store.IsEmpty(ctx)
+}
+
 // saveAccounts implements program.AccountsBackup.Save.
-func saveAccounts(ctx context.Context, settings *config.Settings, path string) (*program.AccountsFile, error) {
+func saveAccounts(
+	ctx context.Context, settings *config.Settings, path string, origin program.AccountsOrigin,
+) (*program.AccountsFile, error) {
 	store, release, err := connectStore(ctx, settings)
 	if err != nil {
 		return nil, err
@@ -76,13 +88,14 @@ func saveAccounts(ctx context.Context, settings *config.Settings, path string) (
 		return nil, err
 	}
 
-	saved := &program.AccountsFile{Path: path}
-	return saved, accountfile.Replace(path, keys, func(visit func(accountdb.Batch) error) error {
+	saved := &program.AccountsFile{Path: path, Origin: origin}
+	export := func(visit func(accountdb.Batch) error) error {
 		return store.Export(ctx, func(batch accountdb.Batch) error {
 			saved.Users += int64(len(batch.Users))
 			return visit(batch)
 		})
-	})
+	}
+	return saved, accountfile.Replace(path, keys, accountfile.Origin(origin), export)
 }
 
 // checkReplaceable fails if a file may have the last copy of an account. Otherwise, the first scheduled backup after a
@@ -123,14 +136,10 @@ func verifyAccounts(settings *config.Settings, path string) (*program.AccountsFi
 		return nil, err
 	}
 
-	verified := &program.AccountsFile{Path: path}
-	for batch, err := range accountfile.Read(path, keys) {
-		if err != nil {
-			return nil, err
-		}
-
-		verified.Users += int64(len(batch.Users))
+	origin, users, err := accountfile.Describe(path, keys)
+	if err != nil {
+		return nil, err
 	}
 
-	return verified, nil
+	return &program.AccountsFile{Path: path, Users: users, Origin: program.AccountsOrigin(origin)}, nil
 }

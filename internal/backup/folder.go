@@ -62,6 +62,9 @@ type manifest struct {
 	// operation after which the next increment continues.
 	Operations    *file  `json:"operations,omitempty"`
 	LastOperation string `json:"lastOperation,omitempty"`
+	// HasAccountsFile is false if the system had no accounts to save. It is nil if the increment leaves the accounts
+	// out, if the application has none, and in the releases up to 0.2.0.
+	HasAccountsFile *bool `json:"accountsFile,omitempty"`
 	// Omissions describes the system's data that the increment does not contain.
 	Omissions []string `json:"elsewhere,omitempty"`
 	// Warnings describes the unfinished work that a restore of the increment cannot continue.

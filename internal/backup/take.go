@@ -132,6 +132,7 @@ func take(ctx context.Context, s System, dir string, withoutLogs []string, isFin
 		increment.recordPersonalStores,
 		increment.saveKeys,
 		increment.warnOfWithheldKeys,
+		increment.noteAccounts,
 		increment.warnOfUndecidedCommands,
 	}
 	for _, step := range steps {
@@ -291,7 +292,6 @@ func (t *incrementWriter) saveProgress(c *copier) error {
 // finish writes the schemas and the manifest, and renames the increment's folder to its final name.
 func (t *incrementWriter) finish(finalDir string) error {
 	t.noteUnknownTypes()
-	t.noteAccounts()
 
 	schemas, err := proto.Marshal(t.schemaFiles())
 	if err != nil {

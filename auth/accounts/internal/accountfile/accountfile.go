@@ -15,6 +15,7 @@ import (
 	"io"
 	"iter"
 	"os"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -36,7 +37,14 @@ type line struct {
 	File   string `json:"file"`
 	Number int    `json:"number"`
 	IsLast bool   `json:"last,omitempty"`
+	Origin Origin `json:"origin,omitzero"`
 	accountdb.Batch
+}
+
+// Origin is the durable form of program.AccountsOrigin.
+type Origin struct {
+	TopicID string    `json:"topicId"`
+	Taken   time.Time `json:"taken"`
 }
 
 // Source calls visit with each batch of a new file, and stops at the first error.
@@ -44,18 +52,18 @@ type Source func(visit func(accountdb.Batch) error) error
 
 // Replace creates or replaces a file, atomically and durably, with the mode 0600. After an error, the old file is
 // unchanged. Calls for the same path must not be concurrent. A .gitignore next to the file keeps it out of Git.
-func Replace(path string, keys secret.Keys, source Source) error {
+func Replace(path string, keys secret.Keys, origin Origin, source Source) error {
 	return safefile.ReplaceSecret(path, func(out io.Writer) error {
-		return write(out, keys.Derive(keyPurpose), source)
+		return write(out, keys.Derive(keyPurpose), origin, source)
 	})
 }
 
-func write(out io.Writer, keys secret.Keys, source Source) error {
+func write(out io.Writer, keys secret.Keys, origin Origin, source Source) error {
 	if _, err := fmt.Fprintln(out, firstLine); err != nil {
 		return err
 	}
 
-	next := line{File: rand.Text()}
+	next := line{File: rand.Text(), Origin: origin}
 	writeLine := func(batch accountdb.Batch) error {
 		next.Number++
 		next.Batch = batch
@@ -79,15 +87,25 @@ func write(out io.Writer, keys secret.Keys, source Source) error {
 // fs.ErrNotExist if there is no file, and event.ErrCorrupt if it is damaged or the keys do not fit.
 func Read(path string, keys secret.Keys) iter.Seq2[accountdb.Batch, error] {
 	return func(yield func(accountdb.Batch, error) bool) {
-		err := read(path, keys.Derive(keyPurpose), func(batch accountdb.Batch) bool { return yield(batch, nil) })
+		err := read(path, keys.Derive(keyPurpose), func(l line) bool { return yield(l.Batch, nil) })
 		if err != nil {
 			yield(accountdb.Batch{}, err)
 		}
 	}
 }
 
-// read calls visit with each batch, until visit returns false.
-func read(path string, keys secret.Keys, visit func(accountdb.Batch) bool) error {
+// Describe reads a whole file, and returns its origin and its number of users. The errors are those of [Read].
+func Describe(path string, keys secret.Keys) (origin Origin, users int64, err error) {
+	err = read(path, keys.Derive(keyPurpose), func(l line) bool {
+		origin = l.Origin
+		users += int64(len(l.Users))
+		return true
+	})
+	return origin, users, err
+}
+
+// read calls visit with each line, until visit returns false.
+func read(path string, keys secret.Keys, visit func(line) bool) error {
 	in, err := os.Open(path)
 	if err != nil {
 		return err
@@ -114,7 +132,7 @@ func read(path string, keys secret.Keys, visit func(accountdb.Batch) bool) error
 		if err != nil || !isSameFile || current.Number != previous.Number+1 {
 			return corrupt("is damaged")
 		}
-		if !visit(current.Batch) {
+		if !visit(current) {
 			return nil
 		}
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 )
 
-var keys = secret.Generate("a")
+var (
+	keys   = secret.Generate("a")
+	origin = accountfile.Origin{TopicID: "0a", Taken: time.Date(2026, 1, 31, 9, 0, 0, 0, time.UTC)}
+)
 
 // usersOf returns a source with one batch for each ID.
 func usersOf(ids ...string) accountfile.Source {
@@ -47,7 +51,7 @@ func readIDs(path string, keys secret.Keys) (ids []string, _ error) {
 func TestOnlyACompleteFileIsAccepted(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "accounts")
 	writeLines := func() []string {
-		require.NoError(t, accountfile.Replace(path, keys, usersOf("ada", "bob")))
+		require.NoError(t, accountfile.Replace(path, keys, origin, usersOf("ada", "bob")))
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
 		return slices.Collect(strings.Lines(string(text)))
@@ -75,9 +79,9 @@ func TestOnlyACompleteFileIsAccepted(t *testing.T) {
 
 func TestAFailedRunKeepsTheOldFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "accounts")
-	require.NoError(t, accountfile.Replace(path, keys, usersOf("ada")))
+	require.NoError(t, accountfile.Replace(path, keys, origin, usersOf("ada")))
 
-	err := accountfile.Replace(path, keys, func(visit func(accountdb.Batch) error) error {
+	err := accountfile.Replace(path, keys, origin, func(visit func(accountdb.Batch) error) error {
 		return errors.Join(usersOf("bob")(visit), event.ErrUnavailable)
 	})
 	require.ErrorIs(t, err, event.ErrUnavailable)
@@ -86,4 +90,15 @@ func TestAFailedRunKeepsTheOldFile(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, []string{"ada"}, ids)
 	assert.NoFileExists(t, path+".cqrsflow-unfinished")
+}
+
+func TestAFileHasItsOrigin(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "accounts")
+	for _, want := range []accountfile.Origin{origin, {}} {
+		require.NoError(t, accountfile.Replace(path, keys, want, usersOf("ada", "bob")))
+		got, users, err := accountfile.Describe(path, keys)
+		require.NoError(t, err)
+		assert.Equal(t, want, got)
+		assert.EqualValues(t, 2, users)
+	}
 }
