@@ -50,7 +50,7 @@ type cli struct {
 	Config   configCmd   `cmd:"" group:"Operations" help:"Validate configuration files."`
 	Topology topologyCmd `cmd:"" group:"Operations" help:"Create and check the topics on Kafka."`
 	Doctor   doctorCmd   `cmd:"" group:"Operations" help:"Check that the servers meet the requirements of the roles: logins, permissions, topics, PostgreSQL and search. Also finds changed schemas and read models that would keep serve from starting. Takes the settings of serve, and changes no data. Exits with 1 if a check fails."`
-	Verify   verifyCmd   `cmd:"" group:"Operations" help:"Check that the outcomes, the log, the history, the read models and a backup agree, while the system runs. Exits with 1 if they differ, or if a check cannot run."`
+	Verify   verifyCmd   `cmd:"" group:"Operations" help:"Check that each command has an outcome, and that the outcomes, the log, the history, the read models and a backup agree, while the system runs. Exits with 1 if they differ, or if a check cannot run."`
 	Ready    readyCmd    `cmd:"" group:"Operations" help:"Show the readiness checks of a process. Exits with 1 if the process is not ready."`
 	Smoke    smokeCmd    `cmd:"" group:"Operations" help:"Run an end-to-end test over HTTP: send commands, and query lists and searches. Changes nothing."`
 	Version  versionCmd  `cmd:"" group:"Operations" help:"Print the version; --version does the same."`

@@ -34,6 +34,10 @@ type verifyCmd struct {
 	Backup   string   `placeholder:"DIR" help:"Also compare the backup in this directory with the log."`
 	Previous string   `placeholder:"FILE" help:"Also check the digests in the output of an earlier 'verify --json'."`
 	Heal     bool     `help:"Rebuild the projections that differ, unless the log itself may have changed, and verify them again."`
+
+	Commands    bool   `help:"Only look for commands without an outcome, and list all of them instead of the first 1,000. Needs only Kafka."`
+	Acknowledge string `placeholder:"CHECKSUM" help:"Accept that the listed commands stay without an outcome, so that verify passes again. Takes the checksum that verify has printed, and needs --reason and --by."`
+	Reason      string `help:"Why the commands are acknowledged. It is kept forever, so omit personal data."`
 }
 
 // verifiedStream is a stream that the arguments name.
@@ -63,6 +67,10 @@ type verifier struct {
 
 func (c *verifyCmd) Run(env *cmdline.Env) error {
 	v := verifier{verifyCmd: c, env: env, display: cmdline.NewDisplay(env.Stderr)}
+	if c.Commands || c.Acknowledge != "" || c.Reason != "" {
+		return v.runForCommands()
+	}
+
 	if err := v.parseArguments(); err != nil {
 		return err
 	}
@@ -73,6 +81,10 @@ func (c *verifyCmd) Run(env *cmdline.Env) error {
 	defer v.store.Close()
 
 	v.verifyLogs()
+	if len(c.Only) == 0 {
+		v.verifyCommands()
+	}
+
 	v.verifyCopies()
 	if err := v.printReport(); err != nil {
 		return err
@@ -366,6 +378,7 @@ func (v *verifier) addComparison(
 // and everything agrees in the end.
 func (v *verifier) conclude() error {
 	advice := v.env.Renaming(v.env.Stderr)
+	v.result.explainLostCommands(advice)
 	repairable := v.result.repairable()
 	switch {
 	case v.result.isLogInDoubt():
@@ -427,5 +440,6 @@ func (v *verifier) heal(names []string) error {
 	}
 
 	again.result.explainRejections(advice)
+	again.result.Commands = v.result.Commands // A rebuild does not bring lost commands back.
 	return cmp.Or(v.result.explainFailures(), again.result.err())
 }

@@ -17,7 +17,9 @@ type verification struct {
 	// OK is true if all checks have run, and nothing differs.
 	OK bool `json:"ok"`
 	// Logs is nil if only some streams or projections were verified, or if no log could be checked.
-	Logs        *audit.Report               `json:"logs,omitempty"`
+	Logs *audit.Report `json:"logs,omitempty"`
+	// Commands is nil if only some streams or projections were verified, or if no commands could be checked.
+	Commands    *audit.CommandReport        `json:"commands,omitempty"`
 	Streams     []streamVerification        `json:"streams,omitempty"`
 	Projections []consumerserver.Comparison `json:"projections,omitempty"`
 	Failures    []audit.Failure             `json:"notChecked,omitempty"`
@@ -30,13 +32,15 @@ type streamVerification struct {
 
 func (v *verification) isLogInDoubt() bool { return v.Logs != nil && v.Logs.IsLogInDoubt }
 
+func (v *verification) hasLostCommands() bool { return v.Commands != nil && v.Commands.LostCount > 0 }
+
 func (v *verification) hasDifferentStreams() bool {
 	return slices.ContainsFunc(v.Streams, func(s streamVerification) bool { return len(s.Differences) > 0 })
 }
 
 func (v *verification) hasDifferences() bool {
 	hasDrift := slices.ContainsFunc(v.Projections, func(c consumerserver.Comparison) bool { return c.Drift > 0 })
-	return hasDrift || v.isLogInDoubt() || v.hasDifferentStreams() || len(v.repairable()) > 0
+	return hasDrift || v.isLogInDoubt() || v.hasLostCommands() || v.hasDifferentStreams() || len(v.repairable()) > 0
 }
 
 // err returns the result of the subcommand.
@@ -91,6 +95,10 @@ func (v *verification) repairable() (names []string) {
 func (v *verification) print(w io.Writer) {
 	if v.Logs != nil {
 		printAudit(w, v.Logs)
+	}
+
+	if v.Commands != nil {
+		printCommands(w, v.Commands)
 	}
 
 	for _, s := range v.Streams {

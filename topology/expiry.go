@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -26,6 +27,25 @@ func (t *Topology) FindExpiring(ctx context.Context) (found []Finding, err error
 	}
 
 	return found, nil
+}
+
+// MinRetention returns the age below which the settings of a topic let Kafka delete no record. It returns 0 if there
+// is no such age, if records never expire, and without the permission to describe settings. It returns the same errors
+// as Check.
+func (t *Topology) MinRetention(ctx context.Context, topic string) (time.Duration, error) {
+	topics := map[string]observedTopic{topic: {}}
+	if err := t.loadSettingsIfAllowed(ctx, topics); err != nil {
+		return 0, err
+	}
+
+	settings := topics[topic].settings
+	milliseconds := parseNumber(settings[retentionMS])
+	expiresOnlyByAge := settings[cleanupPolicy] == "delete" && settings[retentionBytes] == "-1"
+	if !expiresOnlyByAge || milliseconds < 0 || milliseconds >= unlimitedMS {
+		return 0, nil
+	}
+
+	return time.Duration(milliseconds) * time.Millisecond, nil
 }
 
 // loadSettingsIfAllowed adds the settings to topics. If the Kafka user lacks the permission, the settings stay unknown,

@@ -1,5 +1,6 @@
 // Package audit compares the events in the log with their outcomes, and with their copies in the history and in a
-// backup. It implements `cqrsflow verify`, except for the comparison of read models (postgres.Store.Verify).
+// backup, and the commands with their outcomes. It implements `cqrsflow verify`, except for the comparison of read
+// models (postgres.Store.Verify).
 //
 // All sources of a partition are in the order of its commands, so one pass merges them. The system may keep running:
 //
@@ -23,6 +24,18 @@
 // document must equal the function of its rows. It waits up to a minute for an index that is being rebuilt, and leaves
 // out the indexes of a system that no longer uses Elasticsearch. It lists up to 1,000 differences of each source and 20
 // of each read model, and counts the others.
+//
+// # Commands
+//
+// The processor gives every committed record of a commands topic one outcome, in the order of the offsets, also if the
+// record is malformed or a repetition. So a second merge finds the lost commands (commands_scan.go). It reads the
+// offset of the processors' group before step 2, so the outcomes of all commands below that offset are within the ends.
+// A command is not lost if
+//
+//   - it is a filler of a restore, or precedes a loss in the commands topic, whose offsets were then used again;
+//   - it precedes all remaining outcomes, and its own may have expired or may have been lost;
+//   - another command with its stream and its ID has an outcome, or events (commands_repeated.go); or
+//   - an operator has acknowledged it (acknowledge.go).
 //
 // # Digests
 //

@@ -51,30 +51,31 @@ func (a *partitionAudit) addCopy(source Source, events *cursor[event.Envelope], 
 	})
 }
 
-// findEnds runs steps 2 and 3 in the package documentation.
-func (a *partitionAudit) findEnds(ctx context.Context) (err error) {
-	admin := kadm.NewClient(a.source.Client)
-	topics := a.source.Topics
-	if a.checkedEnd, err = partitionlog.Ends(ctx, admin, a.source.Number, topics.Events, topics.Outcomes); err != nil {
-		return err
+// settle runs steps 2 and 3 in the package documentation. It returns the offsets of step 2, and sets those of step 4 in
+// source.
+func settle(ctx context.Context, source *logtail.Partition, witnesses ...logtail.Witness) (map[string]int64, error) {
+	admin := kadm.NewClient(source.Client)
+	ends, err := partitionlog.Ends(ctx, admin, source.Number, source.Topics.Events, source.Topics.Outcomes)
+	if err != nil {
+		return nil, err
 	}
 
 	settling, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	for topic, end := range a.checkedEnd {
-		span := partitionlog.Span{Topic: topic, Partition: a.source.Number, To: end}
+	for topic, end := range ends {
+		span := partitionlog.Span{Topic: topic, Partition: source.Number, To: end}
 		if err := partitionlog.AwaitSettled(settling, admin, span); err != nil {
-			return err
+			return nil, err
 		}
 	}
 
-	return a.source.AwaitRepair(ctx)
+	return ends, source.AwaitRepair(ctx, witnesses...)
 }
 
 // run completes a.result, and adds the differences to the report.
-func (a *partitionAudit) run(ctx context.Context) error {
+func (a *partitionAudit) run(ctx context.Context) (err error) {
 	defer a.versions.Close()
-	if err := a.findEnds(ctx); err != nil {
+	if a.checkedEnd, err = settle(ctx, &a.source); err != nil {
 		return err
 	}
 
@@ -101,7 +102,7 @@ func (a *partitionAudit) run(ctx context.Context) error {
 	}
 	defer outcomes.outcomes.stop()
 
-	err := a.readEvents(ctx, func(logged *event.Envelope) {
+	err = a.readEvents(ctx, func(logged *event.Envelope) {
 		if logged.Offset >= begin.Events {
 			a.listLostEvents()
 			outcomes.compare(logged)

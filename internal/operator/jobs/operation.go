@@ -101,6 +101,22 @@ type Operation struct {
 	// Database identifies the only database in which a queued Redo creates jobs. Otherwise, the events would be
 	// repeated once more after each loss.
 	Database string `json:"database,omitempty"`
+	// Acknowledged contains the partitions whose lost commands an operator has acknowledged.
+	Acknowledged []Acknowledgement `json:"acknowledged,omitempty"`
+}
+
+// CommandPartition identifies a partition of a commands topic. LogID changes when its offsets get a new meaning
+// (topology.Recovery.LogID).
+type CommandPartition struct {
+	Topic  string `json:"topic"`
+	Number int32  `json:"partition"`
+	LogID  string `json:"logId"`
+}
+
+// Acknowledgement says that the commands before the offset End may stay without an outcome.
+type Acknowledgement struct {
+	CommandPartition
+	End int64 `json:"end"`
 }
 
 // Target is a job that an operation names.
