@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/kafkaserver"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -158,6 +159,17 @@ func (l *commandLog) assertLost(want ...*kgo.Record) *CommandReport {
 	return report
 }
 
+// assertWaits checks that the search comes to no result before its deadline.
+func (l *commandLog) assertWaits() {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.t.Context(), time.Second)
+	defer cancel()
+	if report, err := FindLostCommands(ctx, l.CommandsConfig); err == nil {
+		assert.Empty(l.t, report.Lost)
+		assert.NotEmpty(l.t, report.Failures)
+	}
+}
+
 func TestCommandsWithoutAnOutcomeAreListed(t *testing.T) {
 	l := newCommandLog(t)
 	first := l.send("acme/o-1", "a")
@@ -203,15 +215,26 @@ func TestAnOpenDecisionIsAwaited(t *testing.T) {
 	command := l.send("o-1", "a")
 	end := l.begin("processor", l.decision(command, event.Rejected)...)
 	l.pass(command)
-
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	if report, err := FindLostCommands(ctx, l.CommandsConfig); err == nil {
-		assert.Empty(t, report.Lost)
-		assert.NotEmpty(t, report.Failures)
-	}
+	l.assertWaits()
 
 	end(kgo.TryCommit)
+	l.assertLost()
+}
+
+// Only the receipt of the offset shows that the aborted outcome belongs to a committed transaction.
+func TestTheRepairOfATornDecisionIsAwaited(t *testing.T) {
+	l := newCommandLog(t)
+	command := l.send("o-1", "a")
+	torn := l.decision(command, event.Rejected)
+	l.begin("processor", torn...)(kgo.TryAbort)
+	receipt := partitionlog.Receipt{Producer: partitionlog.ProducerOf(torn[0])}
+	receipt.Add(partitionlog.Span{Topic: l.topics.Outcomes, To: 1}, "")
+	var offsets kadm.Offsets
+	offsets.Add(kadm.Offset{Topic: command.Topic, At: command.Offset + 1, Metadata: receipt.Metadata()})
+	require.NoError(t, l.admin.CommitAllOffsets(t.Context(), topology.ProcessorGroup(l.Prefix), offsets))
+	l.assertWaits()
+
+	l.decide(command, event.Rejected)
 	l.assertLost()
 }
 
