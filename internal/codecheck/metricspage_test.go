@@ -53,7 +53,10 @@ var metricSections = []struct {
 	},
 	{
 		"Command processor", "The role `command` exports these metrics.",
-		[]string{"command_", "caused_", "decider_", "transaction_", "streams_", "restore", "store_", "warming_"},
+		[]string{
+			"command_", "commands_expired", "caused_", "decider_", "transaction_", "streams_", "restore", "store_",
+			"warming_",
+		},
 	},
 	{
 		"Consumers",
