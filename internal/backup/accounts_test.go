@@ -108,9 +108,8 @@ func TestABackupNeedsItsAccountsFile(t *testing.T) {
 func TestWhichBackupsHaveAnAccountsFile(t *testing.T) {
 	users := []*partitionState{{Log: "user"}, {Log: "user", Partition: 1, NextEvent: 1}}
 	noUsers := []*partitionState{{Log: "order", NextEvent: 1}, {Log: "user"}}
-	// The texts are those of the releases.
-	of010 := []string{"users' accounts in PostgreSQL, and the keys of the configuration " +
-		"(docs/guides/disaster-recovery.md#back-up-and-restore-accounts)"}
+	// The texts are those of the releases. That of 0.1.0 continues with the name of a page.
+	of010 := []string{"users' accounts in PostgreSQL, and the keys of the configuration"}
 	of020 := []string{"the accounts file and the keys of the configuration, which are kept separately " +
 		"(docs/guides/backup.md#user-accounts)"}
 	saved := &manifest{Partitions: noUsers, Omissions: of020, HasAccountsFile: new(true)}

@@ -58,7 +58,9 @@ func TestEveryCommandOfABatchIsRead(t *testing.T) {
 			20, encodeRecords(numbered(slices.Repeat([]kmsg.Record{command("k", 900_000)}, 20)...)),
 			slices.Repeat([]string{"k 900000 id"}, 20),
 		},
-		"many headers":         {3, encodeRecords(numbered(k, manyHeaders, k)), []string{small, small + " refused", small}},
+		"many headers": {
+			3, encodeRecords(numbered(k, manyHeaders, k)), []string{small, small + " refused", small},
+		},
 		"bytes after the last": {3, append(slices.Clip(three), 1, 2, 3), []string{small, small, small}},
 		"the last is cut off":  {3, three[:len(three)-1], []string{small, small, unreadable}},
 		"some are missing":     {5, three, []string{small, small, small, unreadable, unreadable}},
@@ -182,4 +184,27 @@ func FuzzCommands(f *testing.F) {
 		}))
 		require.EqualValues(t, count, next)
 	})
+}
+
+// A broker responds like this if tiered storage is slow.
+func TestReadDoesNotEndAtEmptyResponses(t *testing.T) {
+	l := newCommandsLog(t)
+	l.writeKeys(0, "k", "k")
+	emptyResponses := 5
+	l.cluster.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		l.cluster.KeepControl()
+		if emptyResponses == 0 {
+			return nil, nil, false
+		}
+
+		emptyResponses--
+		empty := kmsg.NewFetchResponseTopicPartition()
+		empty.HighWatermark = 2
+		empty.LastStableOffset = 2
+		resp := req.ResponseKind().(*kmsg.FetchResponse)
+		resp.Topics = []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{empty}}}
+		return resp, nil, true
+	})
+
+	l.requireRead([]string{small})
 }

@@ -24,6 +24,7 @@ const (
 	checksumAt        = 17
 	checksummedFrom   = 21
 	lastOffsetDeltaAt = 23
+	recordCountAt     = 57
 	headerBytes       = 61
 )
 
@@ -79,7 +80,7 @@ func isIntact(batch []byte) bool {
 // decoder decodes the records of batches. To avoid allocations, it reuses one kgo.Record for all of them.
 type decoder struct {
 	decompress kgo.Decompressor
-	// maxCommand is the size of the largest command, in bytes, if the decoder reads a commands topic. Otherwise it is 0.
+	// maxCommand is the size of the largest command in bytes, or 0 if the topic is no commands topic.
 	maxCommand int
 	// buf is the reused buffer for decompressed batches.
 	buf    []byte
@@ -137,14 +138,14 @@ func (d *decoder) decodeResponse(fetched response, visit func(*kgo.Record) error
 		}
 
 		attrs := uint16(batch.Attributes)
-		isMarker := attrs&controlBit != 0
-		if isMarker {
+		isControl := attrs&controlBit != 0
+		if isControl {
 			delete(d.aborting, batch.ProducerID) // whether it commits or aborts, the transaction has ended
 		}
 
 		transactional := attrs&transactionalBit != 0
 		d.isAborted = transactional && d.aborting[batch.ProducerID]
-		if (d.isAborted && !d.includesAborted) || (isMarker && !d.includesMarkers) {
+		if (d.isAborted && !d.includesAborted) || (isControl && !d.includesMarkers) {
 			continue
 		}
 
@@ -153,10 +154,10 @@ func (d *decoder) decodeResponse(fetched response, visit func(*kgo.Record) error
 		d.record.LeaderEpoch = batch.PartitionLeaderEpoch
 		d.record.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{
 			Transactional: transactional,
-			Control:       isMarker,
+			Control:       isControl,
 			TimestampType: int8(attrs >> timestampTypeShift & 1),
 		})
-		if d.maxCommand > 0 && !isMarker {
+		if d.maxCommand > 0 && !isControl {
 			err = d.decodeCommands(visit)
 		} else {
 			err = d.decodeBatch(visit)

@@ -107,7 +107,13 @@ func (p *Poller) beginDetourLocked() {
 
 	pos := p.queue[0]
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &detour{position: pos, from: pos.next.Offset, began: time.Now(), cancel: cancel, portions: make(chan *portion, 1)}
+	d := &detour{
+		position: pos,
+		from:     pos.next.Offset,
+		began:    time.Now(),
+		cancel:   cancel,
+		portions: make(chan *portion, 1),
+	}
 	p.detour = d
 	handOver := func(next *portion) error {
 		select {
@@ -159,6 +165,18 @@ func (p *Poller) readDirectly(ctx context.Context, pos *position, handOver func(
 		return &portion{}
 	}
 
+	if fetched.hasHoles && !mayBeCompacted(span.Topic) {
+		p.cfg.Log.Error("records are missing within the log; check that the topic is not compacted",
+			"topic", span.Topic, "partition", span.Partition, "firstOffset", span.From, "lastOffset", fetched.next-1)
+	}
+
+	return p.decodePortions(ctx, span, fetched, handOver)
+}
+
+// decodePortions is the part of readDirectly that decodes the records of a span from a response.
+func (p *Poller) decodePortions(
+	ctx context.Context, span Span, fetched response, handOver func(*portion) error,
+) *portion {
 	records := newDecoder(span)
 	records.batch.PartitionLeaderEpoch = unknownEpoch
 	records.decompress = p.direct.OptValue(kgo.WithDecompressor).(kgo.Decompressor) // it has the consumer's limit

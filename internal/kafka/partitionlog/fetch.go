@@ -3,6 +3,7 @@ package partitionlog
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -74,6 +75,8 @@ type response struct {
 	// Instead of batches, a response can say that the offsets [from, next) have been deleted, or are in a batch that
 	// does not match its checksum.
 	isDeleted, isDamaged bool
+	// hasHoles is true if one of the offsets [from, next) has no record, not even an aborted one.
+	hasHoles bool
 	// stable is the last stable offset at the time of the fetch. All transactions before it have ended.
 	stable        int64
 	highWatermark int64
@@ -219,7 +222,9 @@ func (f *fetcher) addBatches(fetched *response, batches []byte) error {
 			return f.markDamaged(fetched, batch, rest)
 		}
 
-		_, end := offsetsOf(batch)
+		first, end := offsetsOf(batch)
+		count := int64(binary.BigEndian.Uint32(batch[recordCountAt:]))
+		fetched.hasHoles = fetched.hasHoles || first > fetched.next || count < end-first
 		fetched.next = max(fetched.next, end)
 		fetched.batches = batches[:len(batches)-len(rest)]
 		remaining = rest

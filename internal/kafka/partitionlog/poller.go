@@ -37,8 +37,8 @@ type PollerConfig struct {
 //   - from a batch of commands that the client does not decode, because it is large or damaged.
 //   - if the client returns nothing although the log has more records (idle.go).
 //
-// That is called a detour (detour.go). If the records have been deleted, a poll returns an [ExpiredError]. If the client
-// goes back, because the log has lost data, its records are passed on.
+// That is called a detour (detour.go). If the records have been deleted, a poll returns an [ExpiredError]. If the
+// client goes back, because the log has lost data, its records are passed on.
 //
 // Only one goroutine may poll. The other methods are safe for concurrent use.
 type Poller struct {
@@ -224,8 +224,8 @@ type Polled struct {
 	maxRecords int
 }
 
-// Wait is the first half of Poll, and Take must follow it. A detour does not block rebalances, as a poll of the consumer
-// can. So a member of a group calls Take under the same lock as Forget, to know that it still owns the partitions.
+// Wait is the first half of Poll, and Take must follow it. A detour does not block rebalances, as a poll of the
+// consumer can. So a member of a group calls Take under the same lock as Forget, to know that it owns the partitions.
 func (p *Poller) Wait(ctx context.Context, maxRecords int) Polled {
 	waiting, wake := context.WithCancel(ctx)
 	defer wake()
@@ -246,8 +246,8 @@ func (p *Poller) Wait(ctx context.Context, maxRecords int) Polled {
 		polled.fetches = p.consumer.PollRecords(nil, maxRecords) //nolint:staticcheck // nil means not to wait
 	default:
 		polled.fetches = p.consumer.PollRecords(waiting, maxRecords)
-		if ctx.Err() == nil && waiting.Err() != nil && errors.Is(polled.fetches.Err0(), context.Canceled) {
-			polled.fetches = nil
+		if errors.Is(polled.fetches.Err0(), context.Canceled) && !errors.Is(ctx.Err(), context.Canceled) {
+			polled.fetches = nil // the wait was ended by wake
 		}
 	}
 
@@ -269,9 +269,11 @@ func (p *Poller) Take(polled Polled) kgo.Fetches {
 	}
 
 	return filter(fetches, func(_ *kgo.FetchTopic, fetched *kgo.FetchPartition) {
-		fetched.Records = slices.DeleteFunc(fetched.Records, func(rec *kgo.Record) bool { return rec.Attrs.IsControl() })
+		fetched.Records = slices.DeleteFunc(fetched.Records, isMarker)
 	})
 }
+
+func isMarker(rec *kgo.Record) bool { return rec.Attrs.IsControl() }
 
 // filter lets edit change each partition of a poll, and removes those that then have neither records nor an error.
 func filter(fetches kgo.Fetches, edit func(*kgo.FetchTopic, *kgo.FetchPartition)) kgo.Fetches {

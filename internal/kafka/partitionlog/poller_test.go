@@ -240,3 +240,15 @@ func TestDetourReadsNoOtherLog(t *testing.T) {
 	l.writeKeys(0, slices.Repeat([]string{"new"}, 9)...)
 	require.ErrorIs(t, read().err, errOtherTopic)
 }
+
+func TestPollerReportsRecordsThatCompactionHasRemoved(t *testing.T) {
+	l := newCommandsLog(t)
+	compact := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}
+	_, err := kadm.NewClient(l.client).AlterTopicConfigs(l.ctx, compact, commandsTopic)
+	require.NoError(t, err)
+	l.writeKeys(0, "first", "k", "k", "last")
+	l.cluster.Compact()
+
+	require.Equal(t, []string{"0 first 2 id", "2 k 2 id", "3 last 2 id"}, l.poll(l.newPoller(), 3))
+	require.EqualValues(t, 1, l.warnings.Load())
+}

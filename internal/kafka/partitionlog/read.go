@@ -16,6 +16,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,8 +47,8 @@ func (s Span) String() string {
 // Read may have to wait until an open transaction has ended. Meanwhile it calls onStuck about every second, so that the
 // caller can end the transaction. onStuck may be nil.
 //
-// Read skips records that retention has deleted. It also returns when the broker has no more records before the end
-// of the span, because compaction has removed the last records.
+// Read skips records that retention has deleted. Except in the topics of commands, events and outcomes, it also returns
+// when the broker has no more records before the end of the span, because compaction has removed the last records.
 //
 // Errors wrap event.ErrUnavailable, or come from ctx, onStuck or visit.
 func Read(
@@ -133,12 +135,17 @@ func read(
 			continue
 		}
 
-		// The response contains nothing new. If no open transaction is in the way, the remaining records do not exist.
+		// The response contains nothing new. If no open transaction is in the way, the remaining records do not exist,
+		// or the broker could not get them from tiered storage in time.
 		if fetched.stable >= span.To {
 			emptyFetches++
 		}
-		if emptyFetches > 1 { // the first empty fetch may have been sent before the last transaction ended
+		if emptyFetches > 1 && mayBeCompacted(span.Topic) { // the first may be from before a transaction has ended
 			return nil
+		}
+		if emptyFetches > maxEmptyFetches {
+			return fmt.Errorf("%w: read %v: the broker returns no records from offset %d on",
+				event.ErrUnavailable, span, next)
 		}
 
 		if onStuck != nil && time.Since(waitingSince) >= time.Second {
@@ -154,6 +161,15 @@ func read(
 	}
 
 	return nil
+}
+
+// maxEmptyFetches is the number of responses without the expected records after which a read fails. That takes about as
+// long as fetchRetryTimeout.
+const maxEmptyFetches = int(fetchRetryTimeout / maxIdlePause)
+
+// mayBeCompacted reports whether a topic may lack records between its start and its end.
+func mayBeCompacted(topic string) bool {
+	return !slices.Contains([]string{".commands", ".events", ".outcomes"}, path.Ext(topic))
 }
 
 // errMatch ends the read of Find.

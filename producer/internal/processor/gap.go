@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
-// A worker commits the offsets of the commands that it has polled. Markers, aborted commands and expired commands at the
-// end of a partition would stay in the group's lag until the next command. Once retention has deleted them, nobody
+// A worker commits the offsets of the commands that it has polled. Markers, aborted commands and expired commands at
+// the end of a partition would stay in the group's lag until the next command. Once retention has deleted them, nobody
 // could tell them apart. So the worker skips such gaps, which checkBacklog and the polls report.
 
 // reportGap passes the gap at the start of a span to the partition's worker. It ignores a gap that the next command
