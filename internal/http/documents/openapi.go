@@ -161,9 +161,9 @@ var (
 			"and `%` as `%25`.")
 	commandHeaders = []*huma.Param{
 		header("Idempotency-Key",
-			"The command's ID, 1 to 64 printable ASCII characters. An accepted command that is repeated with the "+
-				"same ID within a day is not executed again. The response then contains its events and the current "+
-				"state. If the header is absent, an ID is generated and returned."),
+			"The command's ID, 1 to 64 printable ASCII characters, with or without quotes around them. An accepted "+
+				"command that is repeated with the same ID within a day is not executed again. The response then "+
+				"contains its events and the current state. If the header is absent, an ID is generated and returned."),
 		header("If-Match", "The version that the aggregate must have, in quotes."),
 		header("If-None-Match", "`*`: the aggregate must not exist."),
 		header("Prefer", preferWaitText+preferAsyncText+preferReturnText),

@@ -17,7 +17,8 @@ const MaxCommandID = 64
 type Command struct {
 	// ID is the idempotency key: 1 to 64 printable ASCII characters. If an accepted command is repeated with the same
 	// stream, principal and ID, the repetition appends no events. Its outcome contains the original events and the
-	// current state. A command that was refused is decided again. See also [PermanentPrefix].
+	// current state. A command that was refused is decided again. See also [PermanentPrefix] and
+	// [AppendOtherSpelling].
 	ID string
 	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder".
 	Type string

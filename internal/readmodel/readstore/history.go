@@ -261,9 +261,11 @@ func notFound(aggregate string, stream event.StreamID) error {
 // prefers the caller's outcomes. Among these, it prefers the first accepted outcome, because only that outcome is not a
 // repeated response and contains the events. If no attempt was accepted, it selects the last attempt.
 // It includes deleted streams, because the sender of a deletion must be able to learn its outcome.
-const outcomeSQL = outcomeSelect + `{views}.all_history_outcomes_with_deleted ` + whereStream + `AND command_id = $6
-AND ($7::bigint IS NULL OR command_offset = $7)
-ORDER BY coalesce(principal, '') = $5 DESC, kind = $4 DESC, replayed,
+//
+// $8 is the other spelling of the ID. If both spellings were accepted as separate commands, each finds its own.
+const outcomeSQL = outcomeSelect + `{views}.all_history_outcomes_with_deleted ` + whereStream + `
+AND command_id IN ($6, $8) AND ($7::bigint IS NULL OR command_offset = $7)
+ORDER BY coalesce(principal, '') = $5 DESC, kind = $4 DESC, replayed, (kind = $4 AND command_id = $6) DESC,
 	CASE WHEN kind = $4 THEN command_offset ELSE -command_offset END
 LIMIT 1`
 
@@ -284,8 +286,13 @@ func (h *History) Outcome(
 		return wire.Outcome{}, err
 	}
 
+	otherID := attempt.CommandID
+	if other, ok := wire.AppendOtherSpelling(nil, attempt.CommandID); ok {
+		otherID = string(other)
+	}
+
 	rows, _ := h.pool.Query(ctx, outcomeSQL, aggregate, string(stream), address.Tenant, int16(event.Accepted), caller,
-		attempt.CommandID, attempt.Offset)
+		attempt.CommandID, attempt.Offset, otherID)
 	outcomes, err := pgx.CollectRows(rows, scanOutcome)
 	if err != nil {
 		return wire.Outcome{}, StoreError(ctx, action, err)

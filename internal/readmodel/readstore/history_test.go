@@ -325,6 +325,10 @@ func TestOutcomes(t *testing.T) {
 		t.Errorf("accepted: %+v, %v", got, err)
 	}
 
+	if got, err := h.Outcome(t.Context(), "order", "o1", attemptOf(`"k"`), ""); err != nil || got.CommandOffset != 102 {
+		t.Errorf("the ID in quotes: %+v, %v", got, err)
+	}
+
 	// Outcomes are listed latest first, in pages, and optionally of one kind.
 	list := func(kinds []event.Kind, before int64, limit int) (offsets []int64, more bool) {
 		found, more, err := h.Outcomes(t.Context(), "order", "o1", kinds, before, limit, "")

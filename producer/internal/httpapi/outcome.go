@@ -216,7 +216,7 @@ var outcomeParams = []api.Param{
 // getOutcome is GET /v1/{aggregates}/{id}/commands/{commandId}: the response that the command received, or would have
 // received if its sender had waited for it.
 func (h *Handler) getOutcome(call *api.Call) error {
-	commandID := call.Vars["commandId"]
+	commandID := commandIDOf(call.Vars["commandId"])
 	if wire.CheckCommandID(commandID) != nil {
 		return api.Malformed("commandId", "it must be 1 to 64 printable ASCII characters")
 	}

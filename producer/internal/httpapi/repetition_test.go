@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -35,5 +36,18 @@ func TestAResponseSaysWhatWasCompared(t *testing.T) {
 				assert.Equal(t, isUncompared, gjson.Get(body, "uncompared").Bool(), body)
 			}
 		})
+	}
+}
+
+func TestAKeyLosesItsQuotesOnlyIfItIsTooLongWithThem(t *testing.T) {
+	f := apitest.New(t)
+	long := strings.Repeat("k", wire.MaxCommandID)
+	for key, want := range map[string]string{`"k"`: `"k"`, `"once:k"`: `"once:k"`, `"` + long + `"`: long} {
+		response := f.Do(http.MethodPost, "/v1/orders/o1/pay", "{}", "Idempotency-Key", key, "Prefer", "respond-async")
+		assert.Equal(t, want, gjson.Get(response.Want(202).Body, "commandId").Str)
+	}
+
+	for _, key := range []string{`"` + long + `k"`, `"once:` + long[len("once:"):] + `"`} {
+		f.Do(http.MethodPost, "/v1/orders/o1/pay", "{}", "Idempotency-Key", key).Want(400)
 	}
 }

@@ -257,6 +257,8 @@ func (h *Handler) readCommand(call *api.Call, prefer api.Preferences) (submissio
 	if err != nil {
 		return submission{}, err
 	}
+
+	key = commandIDOf(key)
 	if err := checkKey("Idempotency-Key", key); hasKey && err != nil {
 		return submission{}, err
 	}
@@ -318,6 +320,16 @@ func (h *Handler) readCommand(call *api.Call, prefer api.Preferences) (submissio
 	}
 
 	return sub, h.sign(call, &sub)
+}
+
+// commandIDOf returns the command ID for an idempotency key. That is the key as it was sent (see wire.UnquoteKey),
+// unless it is too long with its quotes. No command can have such an ID, so the bare spelling is the only one.
+func commandIDOf(key string) string {
+	if bare, ok := wire.UnquoteKey(key); ok && len(key) > wire.MaxCommandID {
+		return bare
+	}
+
+	return key
 }
 
 // checkKey returns a problem about a header or a field unless a client may choose an idempotency key.

@@ -243,7 +243,7 @@ func (h *commandHandler) process(
 	streamKey := cmd.Address().Key()
 	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
 	h.scratch.setDigest(cmd, &commandType, body, rec.Value)
-	previous, err := part.findAccepted(key, cmd.ID)
+	previous, err := part.findOriginal(cmd, streamKey, key)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func (h *commandHandler) mayAnswerWithoutState(cmd *wire.Command) bool {
 	return isFromClient && isIdentified && h.scratch.sender.verifyErr == nil
 }
 
-// answerUnreadable sets the outcome of a command whose stream cannot be loaded. previous is the result of findAccepted.
+// answerUnreadable sets the outcome of a command whose stream cannot be loaded. previous is the result of findOriginal.
 func (h *commandHandler) answerUnreadable(
 	cmd *wire.Command, previous *store.Accepted, loadErr error, outcome *wire.Outcome,
 ) {
@@ -64,7 +64,8 @@ func (h *commandHandler) answerUnreadable(
 func (h *commandHandler) answerListed(
 	part *partition, cmd *wire.Command, contentType string, data []byte, outcome *wire.Outcome,
 ) error {
-	accepted, err := part.findAccepted(windowKeyOf(cmd), cmd.ID)
+	stream := cmd.Address().Key()
+	accepted, err := part.findOriginal(cmd, stream, commandKeyOf(stream, cmd.Principal, cmd.ID))
 	if err != nil {
 		return err
 	}

@@ -49,6 +49,8 @@ func TestARetryGetsItsOutcomeAlthoughANewCommandIsRefused(t *testing.T) {
 			require.Equal(t, first.Events, retried.Events)
 			require.Equal(t, code, l.do(p, command("carol", "deposit"), amount(3)).Code, "another ID")
 			require.Equal(t, code, l.do(p, deposit, amount(4)).Code, "another body")
+			deposit.ID = `"key-1"`
+			require.Equal(t, first.Events, l.do(p, deposit, amount(3)).Events, "the ID in quotes")
 		})
 	}
 }

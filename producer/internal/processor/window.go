@@ -27,7 +27,7 @@ const hashBytes = 16
 
 // commandKeyOf returns the key of a command in the window. For a transaction, pass the stream that the transaction was
 // sent to.
-func commandKeyOf(stream event.StreamKey, principal, id string) store.CommandKey {
+func commandKeyOf[ID string | []byte](stream event.StreamKey, principal string, id ID) store.CommandKey {
 	const principalBytes = 128 // enough for most principals; a longer one causes an allocation
 	var buf [maxsize.StreamKey + wire.MaxCommandID + principalBytes]byte
 	b := append(buf[:0], stream...)
@@ -37,9 +37,24 @@ func commandKeyOf(stream event.StreamKey, principal, id string) store.CommandKey
 	return store.CommandKey(sum[:hashBytes])
 }
 
-// windowKeyOf returns the key of a command that is being decided.
-func windowKeyOf(cmd *wire.Command) store.CommandKey {
-	return commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID)
+// findOriginal returns the accepted command that has the ID of cmd in either spelling, or nil. key is the window's key
+// of cmd. An error means that the store has failed.
+func (p *partition) findOriginal(
+	cmd *wire.Command, stream event.StreamKey, key store.CommandKey,
+) (*store.Accepted, error) {
+	accepted, err := p.findAccepted(key, cmd.ID)
+	if accepted != nil || err != nil {
+		return accepted, err
+	}
+
+	var buf [wire.MaxCommandID + len(`""`)]byte
+	other, ok := wire.AppendOtherSpelling(buf[:0], cmd.ID)
+	if !ok {
+		return nil, nil
+	}
+
+	// For a new command, this costs a hash and a probe of the window's filter, but no read of the store.
+	return p.lookup(commandKeyOf(stream, cmd.Principal, other))
 }
 
 // signatureKey returns the key for the signature of a command that was refused. It cannot collide with the key of

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -135,4 +136,57 @@ func TestTheAgeOfACommandCountsFromItsArrival(t *testing.T) {
 	outcome.Received = delayedSince(clock.Clock{}, &kgo.Record{Timestamp: arrival, Attrs: attrs}, outcome.RecordedTime)
 
 	assert.Equal(t, arrival.UnixNano(), windowTimeOf(&outcome))
+}
+
+func TestAnIDInQuotesIsTheSameID(t *testing.T) {
+	e := newCausedEnv(t, nil)
+	send := func(id string, n int) wire.Outcome {
+		c := command("alice", "deposit")
+		c.ID = id
+		return e.sendAs(ada, c, n)
+	}
+
+	retries := map[string]string{`a`: `"a"`, `"b"`: `b`, `c"\`: `"c\"\\"`, `"d\\"`: `d\`}
+	for first := range retries {
+		requireNewEffect(t, send(first, 5))
+	}
+
+	for range 2 { // The second processor has only the log.
+		for _, retry := range retries {
+			outcome := send(retry, 5)
+			requireRepetition(t, outcome)
+			assert.Equal(t, retry, outcome.CommandID, "the sender waits for the ID that it has sent")
+			assert.Equal(t, wire.CodeCommandIDReused, send(retry, 6).Code)
+		}
+
+		e.failOver()
+	}
+
+	for _, id := range []string{`once:e`, `"once:e"`, `"once:f"`, `once:f`} {
+		requireNewEffect(t, send(id, 5))
+	}
+}
+
+func TestBothSpellingsInOneTransactionTakeEffectOnce(t *testing.T) {
+	l := newTestEnv(t, 1)
+	pub := l.publisher()
+	for _, id := range []string{`a`, `"a"`, `"b"`, `b`} {
+		c := command("alice", "deposit")
+		c.ID = id
+		_, err := pub.Publish(t.Context(), c, l.typ.Name, record.JSON, amount(1))
+		require.NoError(t, err)
+	}
+
+	l.startProcessor(func(c *Config) { c.Dir = t.TempDir() })
+	assert.EqualValues(t, 3, l.do(pub, command("alice", "deposit"), amount(1)).Version)
+}
+
+// BenchmarkOtherSpelling measures the hash that the second spelling costs each new command.
+func BenchmarkOtherSpelling(b *testing.B) {
+	b.ReportAllocs()
+	for b.Loop() {
+		var buf [wire.MaxCommandID + 2]byte
+		other, _ := wire.AppendOtherSpelling(buf[:0], "0198c1de-7b2a-7c3e-9f10-5a6b7c8d9e0f")
+		commandKeyOf("order-123456", "user:0198c1de-7b2a-7c3e-9f10-5a6b7c8d9e0f", other)
+	}
 }

@@ -2,6 +2,7 @@ package identity
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -14,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // Links and codes work only once, and recovery codes are returned only once. A client that repeats a successful
@@ -57,15 +59,27 @@ func (r *savedResponse) write(w http.ResponseWriter) {
 // withoutRepetitions returns a handler that passes a request with an idempotency key to next only until it succeeds.
 func (s *Service) withoutRepetitions(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !takesIdempotencyKey(r.Method, r.URL.Path) || len(r.Header.Get("Idempotency-Key")) < minKeyLength {
+		key := r.Header.Get("Idempotency-Key")
+		bare, isQuoted := wire.UnquoteKey(key)
+		switch {
+		case !takesIdempotencyKey(r.Method, r.URL.Path) || len(cmp.Or(bare, key)) < minKeyLength:
 			next.ServeHTTP(w, r)
-			return
+		case isQuoted:
+			// All spellings meet at the bare key. A release that compares keys exactly knows only the quoted one.
+			s.once(bare, s.once(key, next)).ServeHTTP(w, r)
+		default:
+			s.once(key, next).ServeHTTP(w, r)
 		}
+	})
+}
 
+// once returns a handler that calls next unless the same request has succeeded with a key.
+func (s *Service) once(key string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// If a disconnect interrupted the claim, the claim might exist without a request that ends it.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.cfg.Timeout)
 		defer cancel()
-		keys, ok := s.keysOfRequest(ctx, r)
+		keys, ok := s.keysOfRequest(ctx, r, key)
 		if !ok { // The handler reports what is wrong.
 			next.ServeHTTP(w, r)
 			return
@@ -98,7 +112,7 @@ func (k requestKeys) id() []byte {
 
 // keysOfRequest derives keys from all that identifies a request. It reports false if the request has an invalid token,
 // or a body that cannot be read. The body can be read again afterwards.
-func (s *Service) keysOfRequest(ctx context.Context, r *http.Request) (_ requestKeys, ok bool) {
+func (s *Service) keysOfRequest(ctx context.Context, r *http.Request, key string) (_ requestKeys, ok bool) {
 	session := "" // A repetition may have a newer token of the same session.
 	if r.Header.Get("Authorization") != "" {
 		sender, err := s.authenticate(ctx, r)
@@ -115,7 +129,7 @@ func (s *Service) keysOfRequest(ctx context.Context, r *http.Request) (_ request
 		return requestKeys{}, false
 	}
 
-	identity := []string{r.Header.Get("Idempotency-Key"), session, r.Method, r.URL.Path, string(body)}
+	identity := []string{key, session, r.Method, r.URL.Path, string(body)}
 	digest := sha256.Sum256(fmt.Appendf(nil, "%q", identity))
 	return requestKeys{s.keys.responses.Derive(fmt.Sprintf("%x", digest))}, true
 }

@@ -77,6 +77,12 @@ func TestOnlyTheSameRequestIsARepetition(t *testing.T) {
 
 	assert.NotEqual(t, login("short"), login("short"), "a key that can be guessed")
 	assert.NotEqual(t, login(rand.Text()), login(rand.Text()), "another key")
+	assert.NotEqual(t, login(`"only-15-letters"`), login(`"only-15-letters"`), "quotes do not count")
+
+	bareFirst := rand.Text()
+	assert.Equal(t, login(bareFirst), login(`"`+bareFirst+`"`), "the same key in quotes")
+	quotedFirst := rand.Text()
+	assert.Equal(t, login(`"`+quotedFirst+`"`), login(quotedFirst), "the same key without quotes")
 
 	key := rand.Text()
 	first := login(key)
