@@ -23,8 +23,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
-// maxProgramSize limits the size of the installed program, without its symbols.
-const maxProgramSize = 70_000_000
+// maxProgramSize limits the size of the installed program, without its symbols. The program has about 75 MB, most of it
+// from libraries. The margin leaves room for updates, but not for another large dependency. Before you raise
+// the limit, compare the output of `go tool nm -size` with that of the release.
+const maxProgramSize = 80_000_000
 
 // A user without a clone and without a C compiler follows the README. The test installs the last commit, and not the
 // working tree.
