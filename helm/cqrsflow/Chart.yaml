@@ -2,7 +2,7 @@ apiVersion: v2
 name: cqrsflow
 description: CQRS and event sourcing on Kafka
 type: application
-version: 0.1.0
+version: 0.2.0
 appVersion: dev
 # For preStop.sleep, because the image has no shell with a sleep command.
 kubeVersion: ">=1.30.0-0"

@@ -15,7 +15,7 @@ import (
 type upgradeSteps string
 
 var (
-	versionHeading = regexp.MustCompile(`(?m)^## .*\n`)
+	versionHeading = regexp.MustCompile(`(?m)^## \S+`)
 	anyHeading     = regexp.MustCompile(`(?m)^###? `)
 	diffBlock      = regexp.MustCompile("(?ms)^( *)```diff\n(.*?)^ *```")
 )
@@ -25,7 +25,7 @@ func readUpgradeSteps(t *testing.T) upgradeSteps {
 	releaseHeading := versionHeading.FindString(releaseSource(t).read(t, "CHANGELOG.md"))
 	require.NotEmpty(t, releaseHeading)
 
-	later, _, found := strings.Cut(checkout.read(t, "CHANGELOG.md"), releaseHeading)
+	later, _, found := strings.Cut(checkout.read(t, "CHANGELOG.md"), releaseHeading+"\n")
 	require.True(t, found, "CHANGELOG.md lacks the heading %q", releaseHeading)
 	return stepsIn(later)
 }

@@ -5,6 +5,8 @@ package release_test
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -17,6 +19,8 @@ import (
 // data is what the test has done to a system. It knows the effects that each input must have exactly once.
 type data struct {
 	*system
+	// isFirstRelease is true if the data has only the kinds that version 0.1.0 stores.
+	isFirstRelease bool
 	// ada has a second factor. bea has been erased.
 	ada, bea      *harness.User
 	recoveryCodes []string
@@ -36,8 +40,8 @@ const placeOrder = `{"customer": "ada", "lines": [{"sku": "cd-1", "quantity": 1,
 	"total": {"amount": "9.00", "currency": "USD"}}]}`
 
 // writeData gives a new system every kind of stored data.
-func writeData(t *testing.T, s *system) *data {
-	d := &data{system: s, names: map[string]string{}}
+func writeData(t *testing.T, s *system, isFirstRelease bool) *data {
+	d := &data{system: s, isFirstRelease: isFirstRelease, names: map[string]string{}}
 	d.writeAccounts(t)
 
 	s.must(t, "experiment", "define", "shipping", releaseSource(t).path("docs/tutorial/free-shipping.json"))
@@ -57,6 +61,11 @@ func writeData(t *testing.T, s *system) *data {
 	s.jobs().Await(t, 1, "--state", "waiting")
 	s.jobs().Apply(t, "drop", "--consumer", "mails", "--stream", "booking/dropped")
 	d.erase(t, "erased")
+	if !isFirstRelease {
+		d.importNotes(t, "first")
+		d.book(t, "rejected")
+		d.jobs().Await(t, 1, "--consumer", "shipping", "--state", "dead")
+	}
 
 	s.must(t, "consumer", "pause", "letters", "--reason", "no stamps")
 	d.isLettersPaused = true
@@ -66,20 +75,34 @@ func writeData(t *testing.T, s *system) *data {
 }
 
 func (d *data) writeAccounts(t *testing.T) {
-	newUser := func(name string) *harness.User {
-		user := &harness.User{
-			Email: name + "@example.org", Password: "seven lamps over the quay", Name: name,
-			API: d.API, Outbox: d.outbox,
-		}
-		user.Register(t)
-		user.Login(t)
-		return user
+	d.ada = d.newUser(t, "ada")
+	d.recoveryCodes = d.ada.Enrol(t)
+	d.bea = d.newUser(t, "bea")
+	if !d.isFirstRelease {
+		d.importBea(t)
 	}
 
-	d.ada = newUser("ada")
-	d.recoveryCodes = d.ada.Enrol(t)
-	d.bea = newUser("bea")
 	d.must(t, "user", "forget", d.bea.Email, "--yes")
+}
+
+// importBea imports a line with Bea's address and another ID. It is skipped, even after her erasure.
+func (d *data) importBea(t *testing.T) {
+	const line = `{"id": "0198c1de-7b2a-7c3e-9f10-5a6b7c8d9e0f", "email": "bea@example.org", "name": "Bea", ` +
+		`"passwordHash": "$2y$04$V8IKXQj9/LC2URugz1q3vOvHJgO.l6g2WaidIBUZZDaRXiCDL6cZ2"}`
+	d.must(t, "user", "import", harness.File(t, line))
+}
+
+// importNotes imports a file with notes, and expects each note once, even if an earlier file has had it, too.
+func (d *data) importNotes(t *testing.T, notes ...string) {
+	rows := "row,guest,text\n"
+	for _, note := range notes {
+		rows += note + ",imported," + note + "\n"
+	}
+
+	file := filepath.Join(d.dir, "notes.csv")
+	require.NoError(t, os.WriteFile(file, []byte(rows), 0o600))
+	d.must(t, "import", "guest/note", file, "--stream", "guest", "--key", "row", "--no-wait")
+	awaitExactly(t, "the imported notes", notes, func() ([]string, error) { return d.notes(t, "imported") })
 }
 
 func (d *data) order(t *testing.T, id string) {
@@ -162,6 +185,13 @@ func (d *data) continueWork(t *testing.T) {
 	taken := d.send(t, http.StatusConflict, "guests/other/register", "register", `{"email": "cleo@example.org"}`)
 	assert.Equal(t, "not_unique", taken.Code())
 
+	if !d.isFirstRelease {
+		d.importBea(t)
+		assert.NotContains(t, d.must(t, "user", "list"), d.bea.Email, "an import has undone an erasure")
+		d.importNotes(t, "first", "second")
+		d.shipRejected(t)
+	}
+
 	d.repair(t)
 	for _, job := range d.jobs().List(t, "--state", "dead,waiting") {
 		result := d.cli(t, "jobs", "retry", string(job.ID))
@@ -179,6 +209,17 @@ func (d *data) continueWork(t *testing.T) {
 	assert.Contains(t, d.must(t, "personal-data", "export", "guest-unread"), d.names["unread"])
 	d.must(t, "experiment", "stop", "shipping")
 	d.must(t, "verify")
+}
+
+// shipRejected retries the reactor's rejected command, after it has removed the cause.
+func (d *data) shipRejected(t *testing.T) {
+	d.jobs().Await(t, 1, "--consumer", "shipping", "--state", "dead")
+	d.order(t, "rejected")
+	d.jobs().Apply(t, "retry", "--consumer", "shipping")
+	awaitExactly(t, "the shipped orders", []string{"o-1", "rejected"}, func() ([]string, error) {
+		return d.query(t, `SELECT id FROM orders WHERE state->>'status' = 'shipped'`)
+	})
+	d.jobs().Await(t, 0, "--consumer", "shipping", "--state", "dead")
 }
 
 // addWork gives each consumer a new input, and waits for the effects.

@@ -24,6 +24,9 @@ const modulePath = "github.com/cqrsflow/cqrsflow"
 //go:embed commit.txt
 var releaseCommit string
 
+// firstReleaseCommit is the commit of version 0.1.0, whose data must open in every version.
+const firstReleaseCommit = "b0eb06fab2a7c8ee64868920eb6738d83400838d"
+
 // source is the root directory of a version of cqrsflow.
 type source string
 
@@ -33,21 +36,32 @@ const checkout source = "../.."
 // releaseSource returns the source of the release.
 func releaseSource(t *testing.T) source {
 	t.Helper()
+	return sourceAt(t, strings.TrimSpace(releaseCommit))
+}
+
+// extracting keeps parallel tests from copying the same commit.
+var extracting sync.Mutex
+
+// sourceAt returns the source of a commit.
+func sourceAt(t *testing.T, commit string) source {
+	t.Helper()
 	testmode.RequirePrograms(t, "git")
-	dir, err := extractRelease()
+	extracting.Lock()
+	defer extracting.Unlock()
+
+	dir, err := extractRelease(commit)
 	require.NoError(t, err)
 	return source(dir)
 }
 
-// extractRelease copies the release from the repository's history. It keeps the copy in the user's cache directory,
+// extractRelease copies a release from the repository's history. It keeps the copy in the user's cache directory,
 // because Go reuses compiled packages only if their path stays the same.
-var extractRelease = sync.OnceValues(func() (string, error) {
+func extractRelease(commit string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
 
-	commit := strings.TrimSpace(releaseCommit)
 	dir := filepath.Join(cache, "cqrsflow", "release-"+commit)
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
@@ -71,7 +85,7 @@ var extractRelease = sync.OnceValues(func() (string, error) {
 	}
 
 	return dir, os.Rename(unfinished, dir)
-})
+}
 
 func (s source) path(name string) string { return filepath.Join(string(s), name) }
 

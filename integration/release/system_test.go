@@ -24,15 +24,18 @@ import (
 )
 
 // programs contains the executables of ./program.
-type programs struct{ release, current string }
+type programs struct {
+	release, current string
+	// isFirstRelease is true if release is version 0.1.0, which stores fewer kinds of data.
+	isFirstRelease bool
+}
 
-func buildPrograms(t *testing.T) programs {
+func buildPrograms(t *testing.T, release source) programs {
 	dir := t.TempDir()
 	built := programs{release: filepath.Join(dir, "release"), current: filepath.Join(dir, "current")}
 	require.NoError(t, testprogram.Build("./program", built.current, "-ldflags=-w"))
 
 	// An overlay adds the program to the release's module, without changing the shared copy of the release.
-	release := releaseSource(t)
 	files, err := filepath.Glob("program/*")
 	require.NoError(t, err)
 
@@ -91,11 +94,15 @@ type server struct {
 // serve starts all roles, and directs the following requests and subcommands to them. The directory data is below dir.
 func (s *system) serve(t *testing.T, program, data string) server {
 	t.Helper()
+	return s.serveRoles(t, program, data, "command,project,react,api,identity")
+}
+
+func (s *system) serveRoles(t *testing.T, program, data, roles string) server {
+	t.Helper()
 	api := harness.FreeAddr(t)
 	ops := harness.FreeAddr(t)
 	process := harness.StartProgram(t, program, filepath.Base(program), s.Settings,
-		"serve", "--roles", "command,project,react,api,identity",
-		"--http", api, "--ops", ops, "--data", filepath.Join(s.dir, data))
+		"serve", "--roles", roles, "--http", api, "--ops", ops, "--data", filepath.Join(s.dir, data))
 
 	// harness.AwaitReady would also wait for paused consumers.
 	poll.Eventually(t, harness.Timeout, process.Name+" is ready", func() error {
@@ -146,6 +153,17 @@ func (s *system) send(t *testing.T, status int, path, key, body string) (respons
 	})
 	require.Equal(t, status, response.Status, "%s: %s", path, response)
 	return response
+}
+
+// newUser registers a user, who is then logged in.
+func (s *system) newUser(t *testing.T, name string) *harness.User {
+	user := &harness.User{
+		Email: name + "@example.org", Password: "seven lamps over the quay", Name: name,
+		API: s.API, Outbox: s.outbox,
+	}
+	user.Register(t)
+	user.Login(t)
+	return user
 }
 
 // scan writes records to the inbound topic.

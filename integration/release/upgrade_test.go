@@ -5,7 +5,9 @@ package release_test
 import (
 	"maps"
 	"net/http"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,18 +17,34 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestMain(m *testing.M) { containers.Main(m) }
 
-func TestTheDataOfTheReleaseOpens(t *testing.T) {
+func TestUpgradeFromTheRelease(t *testing.T) {
 	t.Parallel()
 	testmode.RequireServers(t)
-	built := buildPrograms(t)
+	built := buildPrograms(t, releaseSource(t))
 	broker, postgres := harness.StartEmbedded(t)
 	servers := harness.Servers{Brokers: broker, Postgres: postgres}
 
+	checkDataOpens(t, servers, built)
+	t.Run("an unsent notice", func(t *testing.T) { checkNoticeIsSent(t, servers, built) })
+	t.Run("idempotency keys", func(t *testing.T) { checkSpellingsOfKeys(t, servers, built) })
+}
+
+func TestUpgradeFromTheFirstRelease(t *testing.T) {
+	testmode.RequireFull(t)
+	built := buildPrograms(t, sourceAt(t, firstReleaseCommit))
+	built.isFirstRelease = true
+	broker, postgres := harness.StartEmbedded(t)
+	checkDataOpens(t, harness.Servers{Brokers: broker, Postgres: postgres}, built)
+}
+
+// checkDataOpens lets the current code continue with the data of a release.
+func checkDataOpens(t *testing.T, servers harness.Servers, built programs) {
 	t.Run("in place", func(t *testing.T) {
 		d, release := installRelease(t, servers, built)
 		former := d.readAll(t)
@@ -49,28 +67,27 @@ func TestTheDataOfTheReleaseOpens(t *testing.T) {
 	})
 
 	t.Run("from a backup", func(t *testing.T) {
-		testmode.RequirePrograms(t, "pg_dump", "psql")
 		d, release := installRelease(t, servers, built)
 		former := d.readAll(t)
 		maps.DeleteFunc(former, func(r reading, _ string) bool { return !r.isInBackup })
 
-		// These are the steps of the release's guides.
-		backup := filepath.Join(d.dir, "backup")
-		keyFile := filepath.Join(d.dir, "backup.keys")
-		dump := filepath.Join(d.dir, "accounts.sql")
-		schema := d.Prefix + "_accounts"
-		d.must(t, "backup", backup, "--key-file", keyFile)
-		run(t, ".", nil, "pg_dump", "--clean", "--if-exists", "--schema", schema, "--file", dump, d.Postgres)
+		backup := []string{filepath.Join(d.dir, "backup"), "--key-file", filepath.Join(d.dir, "backup.keys")}
+		d.must(t, slices.Concat([]string{"backup"}, backup)...)
 		release.Terminate(t)
+		formerDatabase := d.Postgres
 		d.loseEverything(t, servers)
 
-		// And these are the steps of the current guides, and of the changelog.
 		d.program = built.current
-		d.must(t, "backup", backup, "--key-file", keyFile, "--verify")
-		d.must(t, "restore", backup, "--key-file", keyFile)
-		run(t, ".", nil, "psql", "--single-transaction", "--set", "ON_ERROR_STOP=1",
-			"--command", "DROP SCHEMA IF EXISTS "+schema+" CASCADE", "--file", dump,
-			"--command", "DELETE FROM "+schema+".sessions", d.Postgres)
+		if built.isFirstRelease {
+			backup = append(backup, "--without-accounts")
+		}
+
+		d.must(t, slices.Concat([]string{"backup", "--verify"}, backup)...)
+		d.must(t, slices.Concat([]string{"restore"}, backup)...)
+		if built.isFirstRelease {
+			d.copyAccounts(t, formerDatabase)
+		}
+
 		d.serve(t, built.current, "restored")
 		d.must(t, "consumer", "resume", "--all", "--yes")
 
@@ -86,25 +103,52 @@ func TestTheDataOfTheReleaseOpens(t *testing.T) {
 	})
 }
 
+// checkNoticeIsSent lets the current code send a security notice that the release could not send.
+func checkNoticeIsSent(t *testing.T, servers harness.Servers, built programs) {
+	s := newSystem(t, servers, built.release)
+	s.must(t, "topology", "apply")
+	release := s.serve(t, built.release, "release")
+	ada := s.newUser(t, "ada")
+	require.NoError(t, os.RemoveAll(s.outbox))
+	ada.Enrol(t)
+	require.NoError(t, release.Kill9()) // A shutdown would wait for the mail.
+
+	require.NoError(t, os.MkdirAll(s.outbox, 0o700))
+	s.program = built.current
+	s.must(t, "migrate")
+
+	// After a failed attempt, the next one would be due in a minute.
+	unsent, err := s.query(t, `UPDATE `+s.Prefix+`_accounts.notices SET due_at = '-infinity' RETURNING address`)
+	require.NoError(t, err)
+	require.Equal(t, []string{ada.Email}, unsent)
+
+	s.serve(t, built.current, "current")
+	poll.Within(t, harness.Timeout, "the notice is sent", func() bool {
+		mails, err := filepath.Glob(filepath.Join(s.outbox, "*.eml"))
+		require.NoError(t, err)
+		return len(mails) == 1
+	})
+}
+
 // During a rolling update, each process works on what the other one has written. Afterwards, the release takes over
 // what the current code has written.
 func TestSideBySideAndRollback(t *testing.T) {
 	testmode.RequireFull(t)
 	containers.Require(t)
-	built := buildPrograms(t)
+	built := buildPrograms(t, releaseSource(t))
 	d, release := installRelease(t, harness.Servers{
 		Brokers:       strings.Join(containers.Kafka(t).Brokers, ","),
 		Postgres:      containers.Postgres(t).URL,
 		Elasticsearch: containers.Elasticsearch(t).URL,
 	}, built)
 
-	rollOut := func(old server, program, data string, ignored ...string) server {
+	rollOut := func(old server, program, data string) server {
 		name := filepath.Base(program)
 		former := d.readAll(t)
 		d.program = program
 		d.must(t, "migrate")
 		started := d.serve(t, program, data)
-		d.awaitSame(t, former, ignored...)
+		d.awaitSame(t, former)
 
 		for _, process := range []server{old, started} {
 			d.use(process)
@@ -119,9 +163,7 @@ func TestSideBySideAndRollback(t *testing.T) {
 
 	current := rollOut(release, built.current, "current")
 	d.erase(t, "dropped") // the release must also respect an erasure by the current code
-
-	// The streams of an operation are not stored, and the release does not derive them.
-	rollOut(current, built.release, "release", "streams")
+	rollOut(current, built.release, "release")
 	d.continueWork(t)
 }
 
@@ -130,7 +172,17 @@ func installRelease(t *testing.T, servers harness.Servers, built programs) (*dat
 	s := newSystem(t, servers, built.release)
 	s.must(t, "topology", "apply")
 	release := s.serve(t, built.release, "release")
-	return writeData(t, s), release
+	return writeData(t, s, built.isFirstRelease), release
+}
+
+// copyAccounts loads a dump of the accounts of version 0.1.0, which has no accounts file, as the changelog describes.
+func (s *system) copyAccounts(t *testing.T, from string) {
+	dump := filepath.Join(s.dir, "accounts.sql")
+	schema := s.Prefix + "_accounts"
+	run(t, ".", nil, "pg_dump", "--clean", "--if-exists", "--schema", schema, "--file", dump, from)
+	run(t, ".", nil, "psql", "--single-transaction", "--set", "ON_ERROR_STOP=1",
+		"--command", "DROP SCHEMA IF EXISTS "+schema+" CASCADE", "--file", dump,
+		"--command", "DELETE FROM "+schema+".sessions", s.Postgres)
 }
 
 // loseEverything deletes the system's topics and consumer groups, and gives it a new database.

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 )
 
@@ -59,6 +60,17 @@ var welcome = reactor.Spec{Name: "welcome", BeginAt: consumers.Start, On: []reac
 		}
 
 		return "welcome", &hotelv1.Note{Text: string(e.Stream)}
+	}),
+}}
+
+// shipping ships the order "rejected" for the booking with that ID. The order rejects that until it is paid.
+var shipping = reactor.Spec{Name: "shipping", BeginAt: consumers.Start, On: []reactor.Handler{
+	reactor.On(func(e *event.Recorded, _ *hotelv1.Booked) (event.StreamID, *orderv1.ShipOrder) {
+		if e.Stream != "rejected" {
+			return "", nil
+		}
+
+		return e.Stream, &orderv1.ShipOrder{}
 	}),
 }}
 

@@ -1,7 +1,7 @@
 // Command program is the application whose stored data is upgraded. It has the sample shop, a hotel with personal data,
 // and consumers whose failures the test controls.
 //
-// The test compiles this folder with the release and with the current code, so it may use only what both have.
+// The test compiles this folder with the releases and with the current code, so it may use only what all of them have.
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 func main() {
 	parts := hotelapp.Parts(
 		accounts.Part(), personaldata.Part(), experiments.Part(), elasticsearch.Part(),
-		projection.Part(visits), reactor.Part(welcome), inbound.Part(scans),
+		projection.Part(visits), reactor.Part(welcome), reactor.Part(shipping), inbound.Part(scans),
 		subscriber.Part(caller("mails")), subscriber.Part(caller("letters")),
 	)
 	cli.Main(append(parts, shop.Parts()...)...)
