@@ -1,6 +1,7 @@
 //go:build integration || full
 
 // Package clients_test runs the programs with which the guides show how ordinary Kafka clients publish commands.
+// It also counts the outcomes of all kinds of batches that such clients can send.
 package clients_test
 
 import (
