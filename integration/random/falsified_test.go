@@ -180,6 +180,19 @@ func TestTheLawOfOutcomesCanFail(t *testing.T) {
 	})
 }
 
+func TestTheCheckOfBulksCanFail(t *testing.T) {
+	id := "north-1" + bulkInfix + "0"
+	withCode := func(code string) []outcome {
+		return []outcome{{Outcome: &cqrsflowv1.Outcome{Code: code}, commandID: id}}
+	}
+	aborted := facts{abortedCommands: []string{id}}
+
+	assertVerdict(t, "", checkBulkOutcomes(facts{}, withCode("insufficient_funds")))
+	assertVerdict(t, "well-formed", checkBulkOutcomes(facts{}, withCode("malformed_command")))
+	assertVerdict(t, "", checkBulkOutcomes(aborted, nil))
+	assertVerdict(t, "was aborted", checkBulkOutcomes(aborted, withCode("insufficient_funds")))
+}
+
 func TestTheLawOfReceiptsCanFail(t *testing.T) {
 	p := person{tenant: "north", id: "p0"}
 	added := bank.ContactChange{At: time.Now(), Account: "a0", Version: 2, PersonID: p.id, Name: p.name()}

@@ -3,6 +3,7 @@
 package random_test
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -84,6 +85,9 @@ var tears = action{name: "tear", perform: (*run).tearTransactions, weight: 1, lo
 // disputes is added early in every plan, so that the later steps meet dropped jobs.
 var disputes = action{name: "dispute", perform: (*run).dispute, weight: 1, longest: 10 * time.Second}
 
+// bulks is added to every plan a few times.
+var bulks = action{name: "bulk", perform: (*run).sendBulk, weight: 1}
+
 // shortWindowAction marks a plan that runs with a short deduplication window, from its beginning to its end.
 const shortWindowAction = "short-window"
 
@@ -98,7 +102,7 @@ func allActions() []action {
 		{name: keyedAction, perform: nothing},
 		{name: followersAction, perform: nothing},
 	}
-	return slices.Concat(traffic, operations, interruptions, defects, markers, []action{tears, disputes})
+	return slices.Concat(traffic, operations, interruptions, defects, markers, []action{tears, disputes, bulks})
 }
 
 func (a action) disturbs() bool { return !slices.Contains(namesOf(traffic), a.name) }
@@ -142,6 +146,8 @@ func focuses() []focus {
 
 // plans generates the plans of a platform. A plan consists of scenes, and a scene is one disturbance and about two
 // seconds of traffic. Most disturbances last longer than their scene.
+//
+// Draw new kinds of steps last, so that the seeds of .ci/run keep the steps for which they were chosen.
 func plans(on platform) *rapid.Generator[plan] {
 	return rapid.Custom(func(t *rapid.T) (p plan) {
 		all := focuses()
@@ -190,8 +196,21 @@ func plans(on platform) *rapid.Generator[plan] {
 			p = slices.Insert(p, i+1, rollback)
 		}
 
-		return p
+		return p.withBulks(t, on.scenes)
 	})
+}
+
+// withBulks divides the time of a plan into equal parts, and adds a bulk to each.
+func (p plan) withBulks(t *rapid.T, count int) plan {
+	part := int(p[len(p)-1].at.Milliseconds())/count + 1
+	for n := range count {
+		added := steps([]action{bulks}).Draw(t, "step with a bulk")
+		added.at = time.Duration(n*part+uniform(part).Draw(t, "time of the bulk")) * time.Millisecond
+		i, _ := slices.BinarySearchFunc(p, added, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+		p = slices.Insert(p, i, added)
+	}
+
+	return p
 }
 
 func scenes(disturbances []action) *rapid.Generator[[]step] {

@@ -28,6 +28,8 @@ type facts struct {
 	calls    []call
 	people   []person
 	erasures []erasure
+	// abortedCommands has the IDs of the commands whose sender aborts its Kafka transaction.
+	abortedCommands []string
 	// openErasures is the number of callers who wait for a final receipt.
 	openErasures int
 	// erasureEndedAt is when the last of these callers has stopped waiting.

@@ -36,7 +36,7 @@ func checkResponses(f facts, log eventLog) error {
 }
 
 // checkOutcomes compares the commands of each log with their outcomes and their events.
-func (r *run) checkOutcomes() error {
+func (r *run) checkOutcomes(f facts) error {
 	var errs []error
 	for _, name := range logs {
 		records, err := validate.ReadLogOf(r.ctx, r.target(), name)
@@ -51,10 +51,25 @@ func (r *run) checkOutcomes() error {
 			return err
 		}
 
-		errs = append(errs, r.checkDecisions(commands, outcomes, events))
+		errs = append(errs, r.checkDecisions(commands, outcomes, events), checkBulkOutcomes(f, outcomes))
 	}
 
 	return errors.Join(errs...)
+}
+
+// checkBulkOutcomes requires that no aborted command has an outcome, and that no other one is refused for its batch.
+func checkBulkOutcomes(f facts, outcomes []outcome) error {
+	for _, o := range outcomes {
+		switch {
+		case !strings.Contains(o.commandID, bulkInfix):
+		case slices.Contains(f.abortedCommands, o.commandID):
+			return lawOutcomes.violated("the command %s was aborted, but has the outcome {%v}", o.commandID, o)
+		case o.Code == "malformed_command":
+			return lawOutcomes.violated("the command %s is well-formed, but has the outcome {%v}", o.commandID, o)
+		}
+	}
+
+	return nil
 }
 
 // checkDecisions goes through the commands of one log, and checks each outcome against the state at its time.

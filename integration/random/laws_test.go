@@ -21,6 +21,7 @@ const (
 	// without a cause.
 	lawEffects law = "effects"
 	// Each command has one outcome, which agrees with its events, with the state, and with what its caller was told.
+	// A command of an aborted transaction has none.
 	lawOutcomes law = "outcomes"
 	// An accepted command is recognized for the whole deduplication window, however many commands follow it.
 	lawWindow law = "window"
@@ -102,7 +103,7 @@ func (r *run) checkResults(ended time.Time) error {
 		r.checkRepairs(f),
 		r.checkFinished(),
 		checkResponses(f, log),
-		r.checkOutcomes(),
+		r.checkOutcomes(f),
 		r.checkRows(f, log),
 		r.checkNames(f),
 		r.checkContacts(f, log))

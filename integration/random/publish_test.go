@@ -109,7 +109,8 @@ func (r *run) alterRecentCommand(s step) (record validate.Record, found bool) {
 	records, _ := validate.ReadTopic(r.ctx, target, target.Topic("bank.commands")) // a fault can prevent the attack
 	records = slices.DeleteFunc(records, func(record validate.Record) bool {
 		isGenuine := record.Headers["cqrs-auth"] != "" && record.Headers[forgedHeader] == ""
-		return !isGenuine || streamOf(record).tenant != s.tenantName()
+		isBulk := record.Headers[fillerHeader] != "" // these would crowd out all other kinds of commands
+		return !isGenuine || isBulk || streamOf(record).tenant != s.tenantName()
 	})
 	if len(records) == 0 {
 		return validate.Record{}, false
@@ -163,10 +164,14 @@ func (r *run) serviceCommand(to stream, command body, keyTenant string) validate
 // publish writes a record to the commands topic of the accounts. The caller must hold r.restoring, because a restore
 // would refuse a topic that has commands.
 func (r *run) publish(command validate.Record) {
+	r.must(r.kafka.ProduceSync(r.ctx, r.commandRecord(command)).FirstErr())
+}
+
+func (r *run) commandRecord(command validate.Record) *kgo.Record {
 	record := &kgo.Record{Topic: r.target().Topic("bank.commands"), Key: []byte(command.Key), Value: command.Value}
 	for name, value := range command.Headers {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
 
-	r.must(r.kafka.ProduceSync(r.ctx, record).FirstErr())
+	return record
 }
