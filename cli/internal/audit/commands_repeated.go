@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/logtail"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // commandID identifies a command and its repetitions. An ID is unique only within its stream. The sender does not
@@ -17,6 +18,15 @@ import (
 type commandID struct {
 	address event.Address
 	id      string
+}
+
+// newCommandID returns the same value for both spellings of an idempotency key.
+func newCommandID(address event.Address, id string) commandID {
+	if bare, ok := wire.UnquoteKey(id); ok && !wire.IsPermanentID(bare) {
+		id = bare
+	}
+
+	return commandID{address, id}
 }
 
 // candidates contains the commands without an outcome of their own, until a repetition with an outcome is found.
@@ -30,7 +40,7 @@ func removeRepeated(ctx context.Context, scans []*commandScan) error {
 	for _, scan := range scans {
 		for i := range scan.lost {
 			command := &scan.lost[i]
-			remaining[commandID{command.address, command.ID}] = command
+			remaining[newCommandID(command.address, command.ID)] = command
 		}
 	}
 
@@ -42,7 +52,7 @@ func removeRepeated(ctx context.Context, scans []*commandScan) error {
 
 	for _, scan := range scans {
 		scan.lost = slices.DeleteFunc(scan.lost, func(c LostCommand) bool {
-			return remaining[commandID{c.address, c.ID}] == nil
+			return remaining[newCommandID(c.address, c.ID)] == nil
 		})
 	}
 
@@ -60,7 +70,7 @@ func (c candidates) search(ctx context.Context, scan *commandScan) error {
 		}
 
 		isCurrent := rec.Offset >= scan.firstOutcome
-		c.remove(commandID{outcome.Address(), outcome.CommandID}, rec.Partition, outcome.CommandOffset, isCurrent)
+		c.remove(newCommandID(outcome.Address(), outcome.CommandID), rec.Partition, outcome.CommandOffset, isCurrent)
 	})
 	if err != nil {
 		return err
@@ -74,7 +84,7 @@ func (c candidates) search(ctx context.Context, scan *commandScan) error {
 		}
 
 		isCurrent := rec.Offset >= p.Recovery.Beginning().Events
-		c.remove(commandID{logged.Target(), logged.CausationID}, rec.Partition, logged.CommandOffset, isCurrent)
+		c.remove(newCommandID(logged.Target(), logged.CausationID), rec.Partition, logged.CommandOffset, isCurrent)
 	})
 }
 

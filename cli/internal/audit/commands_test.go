@@ -245,6 +245,9 @@ func TestARepeatedCommandIsNotLost(t *testing.T) {
 	l.send("o-1", "after")
 	l.decide(l.send("o-1", "after"), event.Rejected)
 
+	l.send("o-1", `"quoted"`)
+	l.decide(l.send("o-1", "quoted"), event.Rejected)
+
 	withoutID := l.send("o-1", "")
 	l.decide(l.send("o-1", record.DefaultCommandID(0, withoutID.Offset)), event.Rejected)
 
