@@ -60,8 +60,8 @@ test:
 RACE_PACKAGES = ./auth/accounts/... ./consumers/... ./extras/embedded/... ./extras/personaldata/... ./gateway/... \
 	./internal/access/... ./internal/app/... ./internal/backup ./internal/base/lifecycle ./internal/base/secret \
 	./internal/base/tracing ./internal/cmdline ./internal/config/datadir ./internal/devserver/... ./internal/http/... \
-	./internal/kafka/txn ./internal/model/usercode ./internal/process ./internal/readmodel/... \
-	./producer/... ./query/... ./topology ./variants/compare/...
+	./internal/kafka/partitionlog ./internal/kafka/txn ./internal/model/usercode ./internal/process \
+	./internal/readmodel/... ./producer/... ./query/... ./topology ./variants/compare/...
 
 # integration/application runs whole applications on embedded servers. The other packages run only their tests without
 # servers.

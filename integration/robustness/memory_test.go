@@ -12,11 +12,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const smallOrder = `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"price":{"amount":"1.00","currency":"USD"}}]}`
@@ -110,7 +112,6 @@ func TestNoInputExhaustsTheMemory(t *testing.T) {
 	}{
 		{"60 MB of JSON", 1, 1, place(json, []byte(emptyLines(20_000_000)))},
 		{"30 million headers", 1, 1, kgo.Record{Headers: make([]kgo.RecordHeader, 30_000_000)}},
-		{"a million records", 1, 1_000_000, kgo.Record{}},
 		{"a batch of 135 MB", 1, 150, place(json, bytes.Repeat([]byte(" "), 900_000))},
 		{"40 batches of 15 MB", 40, 1, place(json, bytes.Repeat([]byte(" "), 15_000_000))},
 		{"40 records of 315,000 lines", 1, 40, place(json, []byte(emptyLines(315_000)))},
@@ -122,6 +123,18 @@ func TestNoInputExhaustsTheMemory(t *testing.T) {
 
 		requireAnswer(input.name)
 	}
+
+	// Each of these records gets an outcome, so the other command waits for them as for any backlog.
+	const million = 1_000_000
+	send(million, kgo.Record{})
+	admin := kadm.NewClient(client)
+	poll.Within(t, 5*time.Minute, "a million records have outcomes", func() bool {
+		require.NoError(t, process.Ended(t.Context()))
+		ends, err := admin.ListCommittedOffsets(t.Context(), system.Topic("order.outcomes"))
+		require.NoError(t, err)
+		return ends[system.Topic("order.outcomes")][0].Offset > million
+	})
+	requireAnswer("a million records")
 
 	require.NoError(t, process.Terminate(t.Context()))
 	send(1, place(json, []byte(emptyLines(20_000_000))))
