@@ -96,6 +96,7 @@ func TestBackupSavesTheAccounts(t *testing.T) {
 			"backup", dir, "--accounts-file", filepath.Join(dir, "accounts"))
 		expect(t, 1, "the events are saved, but not the user accounts", servers, "backup", dir)
 		expect(t, 0, "No accounts file was decrypted", nil, "backup", dir, "--verify")
+		expect(t, 0, "No accounts file was decrypted", nil, "backup", dir, "--verify", "--accounts-file", file)
 		expect(t, 0, "has 3 users", nil, "backup", dir, "--verify", "--identity-keys-file", keysFile)
 		expect(t, 1, "needs identity.keys", servers, "restore", dir, "--prefix", "keyless")
 	})
@@ -117,7 +118,7 @@ func TestBackupSavesTheAccounts(t *testing.T) {
 		expect(t, 1, missing, withKeys, "restore", alone, "--prefix", "alone")
 
 		expect(t, 0, "INCREMENT", nil, "backup", alone, "--verify", "--without-accounts")
-		expect(t, 0, "Restored and compared", servers, "restore", alone, "--prefix", "alone", "--without-accounts")
+		expect(t, 0, "nobody can log in", servers, "restore", alone, "--prefix", "alone", "--without-accounts")
 	})
 
 	t.Run("after a loss, the file is kept, and an older one brings back no erased user", func(t *testing.T) {

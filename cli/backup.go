@@ -75,7 +75,7 @@ func (c *backupCmd) Run(env *cmdline.Env) error {
 
 		if accounts := latest.AccountsFile; accounts != nil {
 			fmt.Fprintf(w, "The accounts file %s has %s.\n", accounts.Path, countOf(int(accounts.Users), "user"))
-		} else if c.Verify && env.Program.AccountsBackup() != nil {
+		} else if c.Verify && !c.WithoutAccounts && env.Program.AccountsBackup() != nil {
 			fmt.Fprintln(w, "No accounts file was decrypted and checked. That needs the setting identity.keys, and a "+
 				"backup with user accounts.")
 		}

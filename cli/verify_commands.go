@@ -141,6 +141,10 @@ func printCommands(w io.Writer, report *audit.CommandReport) {
 	}
 
 	fmt.Fprintf(w, "Commands: %d checked, %d without an outcome.\n", report.Checked, report.LostCount)
+	if report.HasAcknowledged {
+		fmt.Fprintln(w, "Note: the commands up to the last acknowledged one of each partition are not checked again. "+
+			"`cqrsflow operations` shows the acknowledgements.")
+	}
 	if report.Unchecked > 0 {
 		fmt.Fprintf(w, "Note: %s could not be checked, because outcomes have expired, or were lost before a "+
 			"recovery.\n", countOf(int(report.Unchecked), "older command"))

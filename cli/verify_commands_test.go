@@ -89,5 +89,7 @@ func TestVerifyListsLostCommands(t *testing.T) {
 	run(2, environ, "verify", "--commands", "--heal")
 	assert.Contains(t, run(0, onlyKafka, "verify", "--acknowledge", after.Checksum, "--reason", "test orders"),
 		"Acknowledged 1001 commands")
-	assert.Contains(t, run(0, environ, "verify"), "0 without an outcome")
+	summary = run(0, environ, "verify")
+	assert.Contains(t, summary, "0 without an outcome")
+	assert.Contains(t, summary, "the last acknowledged one")
 }

@@ -153,9 +153,8 @@ func SaveAccounts(ctx context.Context, s System, dir string) (*program.AccountsF
 	return saved, nil
 }
 
-// VerifyAccounts checks that the backup in dir has its accounts file. With hasKeys, or if the options name the file, it
-// also decrypts the file, and describes it. Otherwise, and if the backup needs no such file and has none, it returns
-// nil.
+// VerifyAccounts checks that the backup in dir has its accounts file. With hasKeys, it also decrypts the file, and
+// describes it. Otherwise, and if the backup needs no such file and has none, it returns nil.
 func VerifyAccounts(s System, dir string, hasKeys bool) (*program.AccountsFile, error) {
 	manifests, err := readCompleteManifests(dir)
 	if err != nil {
@@ -189,7 +188,7 @@ func (s System) verifyAccounts(dir string, manifests []*manifest, hasKeys bool) 
 	case !info.Mode().IsRegular() || info.Size() == 0:
 		return nil, fmt.Errorf("%w: the accounts file %s is empty, or not a regular file: copy it again; to do "+
 			"without the user accounts, add --without-accounts", event.ErrCorrupt, path)
-	case !hasKeys && !isNamed:
+	case !hasKeys:
 		return nil, nil
 	}
 
@@ -252,13 +251,13 @@ func (r *Restorer) checkAccounts() (err error) {
 // restoreAccounts merges the accounts file into PostgreSQL. It must run after the events have been written.
 func (r *Restorer) restoreAccounts(ctx context.Context) error {
 	accounts := r.Program.AccountsBackup()
-	if accounts == nil || r.Accounts.Without {
+	if accounts == nil {
 		return nil
 	}
 
 	if r.accounts == nil {
-		r.Notes = append(r.Notes, "No accounts file was read. If PostgreSQL lacks the user accounts, restore them "+
-			"with `cqrsflow user restore FILE`.")
+		r.Notes = append(r.Notes, "No accounts file was read. If PostgreSQL lacks the user accounts, nobody can "+
+			"log in until you restore them with `cqrsflow user restore FILE`.")
 		return nil
 	}
 

@@ -29,9 +29,11 @@ type CommandsConfig struct {
 // CommandReport is the result of FindLostCommands.
 type CommandReport struct {
 	// Checked counts the commands that were compared with the outcomes. Unchecked counts those whose outcomes may have
-	// expired, or may have been lost before a recovery. Neither includes the acknowledged commands.
+	// expired, or may have been lost before a recovery. Neither includes those up to an acknowledged command.
 	Checked   int64 `json:"checked"`
 	Unchecked int64 `json:"unchecked"`
+	// HasAcknowledged is true if the check of a partition has begun after an acknowledged command.
+	HasAcknowledged bool `json:"acknowledged,omitempty"`
 	// LostCount is the number of commands without an outcome. Lost lists them, unless Shorten has removed some.
 	LostCount int           `json:"lostCount"`
 	Lost      []LostCommand `json:"lost"`
@@ -133,6 +135,10 @@ func (a *commandAuditor) auditLog(ctx context.Context, log *aggregates.Type, par
 			retention:    retention,
 			firstCommand: a.acknowledged[partition],
 		}
+		if a.acknowledged[partition] > 0 {
+			a.report.HasAcknowledged = true
+		}
+
 		if err := scan.run(ctx); err != nil {
 			return err
 		}
