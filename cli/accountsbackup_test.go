@@ -95,6 +95,8 @@ func TestBackupSavesTheAccounts(t *testing.T) {
 		expect(t, 1, "is inside the backup's folder", withKeys,
 			"backup", dir, "--accounts-file", filepath.Join(dir, "accounts"))
 		expect(t, 1, "the events are saved, but not the user accounts", servers, "backup", dir)
+		expect(t, 1, "is older than the increment", nil, "backup", dir, "--verify", "--identity-keys-file", keysFile)
+		expect(t, 0, "has 3 users", withKeys, "backup", dir)
 		expect(t, 0, "No accounts file was decrypted", nil, "backup", dir, "--verify")
 		expect(t, 0, "No accounts file was decrypted", nil, "backup", dir, "--verify", "--accounts-file", file)
 		expect(t, 0, "has 3 users", nil, "backup", dir, "--verify", "--identity-keys-file", keysFile)

@@ -128,8 +128,12 @@ func (p *Poller) beginDetourLocked() {
 		return nil
 	}
 	start := *pos
+	client, err := p.directClientLocked()
 	p.running.Go(func() {
-		last := p.readDirectly(ctx, &start, handOver)
+		last := &portion{err: err}
+		if err == nil {
+			last = p.readDirectly(ctx, client, &start, handOver)
+		}
 		if last.end.Offset <= start.next.Offset {
 			_ = backoff.Sleep(ctx, failurePause)
 		}
@@ -139,18 +143,44 @@ func (p *Poller) beginDetourLocked() {
 	})
 }
 
+// directClientLocked returns the client for detours.
+func (p *Poller) directClientLocked() (_ *kgo.Client, err error) {
+	if p.direct == nil {
+		p.direct, err = kafkaclient.New(p.cfg.Kafka...)
+	}
+
+	return p.direct, err
+}
+
+// closeUnusedClient closes the client for detours, unless one is running.
+func (p *Poller) closeUnusedClient() {
+	p.mu.Lock()
+	client := p.direct
+	isUnused := client != nil && p.detour == nil
+	if isUnused {
+		p.direct = nil
+	}
+	p.mu.Unlock()
+
+	if isUnused {
+		client.Close()
+	}
+}
+
 // errOtherTopic ends a detour. The consumer reports that its topic is gone.
 var errOtherTopic = errors.New("the topic has been deleted and created again")
 
 // readDirectly reads one response from a position on. It passes all portions but the last to handOver, and returns that
 // one.
-func (p *Poller) readDirectly(ctx context.Context, pos *position, handOver func(*portion) error) *portion {
+func (p *Poller) readDirectly(
+	ctx context.Context, client *kgo.Client, pos *position, handOver func(*portion) error,
+) *portion {
 	span := Span{Topic: pos.topic, Partition: pos.number, From: pos.next.Offset, To: math.MaxInt64}
 	if pos.consumerAt > span.From {
 		span.To = pos.consumerAt
 	}
 
-	source := newFetcher(p.direct, span)
+	source := newFetcher(client, span)
 	source.lastEpoch = pos.next.Epoch
 	fetched := source.fetch(ctx, span.From)
 	hasTopicID := pos.topicID != [16]byte{}
@@ -170,18 +200,18 @@ func (p *Poller) readDirectly(ctx context.Context, pos *position, handOver func(
 			"topic", span.Topic, "partition", span.Partition, "firstOffset", span.From, "lastOffset", fetched.next-1)
 	}
 
-	return p.decodePortions(ctx, span, fetched, handOver)
+	records := newDecoder(span)
+	records.decompress = client.OptValue(kgo.WithDecompressor).(kgo.Decompressor) // it has the consumer's limit
+	records.includesMarkers = true
+	records.maxCommand = p.cfg.MaxCommand
+	return decodePortions(ctx, records, span, fetched, handOver)
 }
 
 // decodePortions is the part of readDirectly that decodes the records of a span from a response.
-func (p *Poller) decodePortions(
-	ctx context.Context, span Span, fetched response, handOver func(*portion) error,
+func decodePortions(
+	ctx context.Context, records *decoder, span Span, fetched response, handOver func(*portion) error,
 ) *portion {
-	records := newDecoder(span)
-	records.batch.PartitionLeaderEpoch = unknownEpoch
-	records.decompress = p.direct.OptValue(kgo.WithDecompressor).(kgo.Decompressor) // it has the consumer's limit
-	records.includesMarkers = true
-	records.maxCommand = p.cfg.MaxCommand
+	records.batch.PartitionLeaderEpoch = unknownEpoch // a damaged response has no batch
 	current := &portion{highWatermark: fetched.highWatermark}
 	var size commandbatch.Size
 	err := records.decodeResponse(fetched, func(rec *kgo.Record) error {

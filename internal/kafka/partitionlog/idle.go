@@ -13,21 +13,31 @@ import (
 // If a consumer drops the last records of a partition, no later record reveals the gap. So a Poller compares its
 // positions with the ends of the logs.
 
-// idleInterval is the time between two checks.
-const idleInterval = 5 * time.Second
+const (
+	// idleInterval is the time between two checks while no partition is behind. It is long, because an idle system
+	// should make few requests.
+	idleInterval = 30 * time.Second
+	// recheckInterval is the time until the first check, and until the next one if a partition is behind.
+	recheckInterval = 5 * time.Second
+)
 
 // idleCheck contains the position of a partition and its last stable offset, at the time of a check.
 type idleCheck struct{ next, stable int64 }
 
 // watchIdle checks the partitions until ctx ends.
 func (p *Poller) watchIdle(ctx context.Context) {
-	for backoff.Sleep(ctx, idleInterval) == nil {
-		p.checkIdle(ctx)
+	for wait := recheckInterval; backoff.Sleep(ctx, wait) == nil; {
+		p.closeUnusedClient()
+		wait = idleInterval
+		if p.checkIdle(ctx) {
+			wait = recheckInterval
+		}
 	}
 }
 
-// checkIdle requests a detour for each partition that was behind at the last check, and has not moved since.
-func (p *Poller) checkIdle(ctx context.Context) {
+// checkIdle requests a detour for each partition that was behind at the last check, and has not moved since. It reports
+// whether a partition is behind now, or whether there is no partition yet.
+func (p *Poller) checkIdle(ctx context.Context) (needsRecheck bool) {
 	topics := slices.Clone(p.wholeTopics)
 	p.mu.Lock()
 	for key := range p.positions {
@@ -35,11 +45,11 @@ func (p *Poller) checkIdle(ctx context.Context) {
 	}
 	p.mu.Unlock()
 	if len(topics) == 0 {
-		return
+		return true
 	}
 
 	slices.Sort(topics)
-	ctx, cancel := context.WithTimeout(ctx, idleInterval)
+	ctx, cancel := context.WithTimeout(ctx, recheckInterval)
 	defer cancel()
 	// A partition that cannot be listed is not checked this time. The consumer reports outages.
 	ends, _ := kadm.NewClient(p.consumer.Client).ListCommittedOffsets(ctx, slices.Compact(topics)...)
@@ -61,6 +71,7 @@ func (p *Poller) checkIdle(ctx context.Context) {
 			continue
 		}
 
+		needsRecheck = true
 		pos.lastCheck = idleCheck{next: pos.next.Offset, stable: end.Offset}
 		if isBusy || last.next != pos.next.Offset || last.stable <= last.next {
 			continue
@@ -74,4 +85,6 @@ func (p *Poller) checkIdle(ctx context.Context) {
 		p.enqueueLocked(pos, consumerAt, 0)
 		p.wake()
 	}
+
+	return needsRecheck
 }

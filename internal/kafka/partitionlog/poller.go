@@ -44,8 +44,6 @@ type PollerConfig struct {
 type Poller struct {
 	cfg      PollerConfig
 	consumer *kafkaclient.Reader
-	// direct is the client for detours, which would otherwise have to wait for the consumer's fetches.
-	direct *kgo.Client
 	// wholeTopics are the topics of which the consumer reads all partitions, without a group.
 	wholeTopics []string
 	// stop ends the check of idle partitions. running waits for it, and for detours.
@@ -60,6 +58,9 @@ type Poller struct {
 	// take more than 100 MiB. detour is that of the first position, or nil if it has not begun.
 	queue  []*position
 	detour *detour
+	// direct is the client for detours, which would otherwise have to wait for the consumer's fetches. It is nil unless
+	// there has been a detour recently, because managed brokers limit the number of connections.
+	direct *kgo.Client
 	// wake ends the current wait.
 	wake context.CancelFunc
 }
@@ -103,14 +104,8 @@ func NewPoller(cfg PollerConfig) (*Poller, error) {
 		options = slices.Concat(commandbatch.ClientOptions(), options)
 	}
 
-	direct, err := kafkaclient.New(cfg.Kafka...)
-	if err != nil {
-		return nil, err
-	}
-
 	consumer, err := kafkaclient.NewReader(cfg.Kafka, options...)
 	if err != nil {
-		direct.Close()
 		return nil, err
 	}
 
@@ -118,7 +113,6 @@ func NewPoller(cfg PollerConfig) (*Poller, error) {
 	p := &Poller{
 		cfg:       cfg,
 		consumer:  consumer,
-		direct:    direct,
 		stop:      stop,
 		positions: map[topicPartition]*position{},
 		wake:      func() {},
@@ -144,7 +138,7 @@ func (p *Poller) Close() {
 	}
 	p.mu.Unlock()
 
-	p.direct.Close()
+	p.closeUnusedClient()
 	p.consumer.Close()
 	p.running.Wait()
 }

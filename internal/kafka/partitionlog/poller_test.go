@@ -55,6 +55,7 @@ func TestAbortedRecordsExplainAGap(t *testing.T) {
 	poller := l.newPoller()
 	require.Equal(t, []string{"2 a 0", "6 b 0"}, l.poll(poller, 2))
 
+	poller.closeUnusedClient()
 	l.transact(sender, "aborted", kgo.TryAbort)
 	l.writeKeys(0, "k")
 	require.Equal(t, fromOffset(10, small), l.poll(poller, 1))
@@ -214,7 +215,7 @@ func TestDetourReadsNoOtherLog(t *testing.T) {
 	poller := l.newPoller()
 	l.poll(poller, 1)
 	pos := *poller.positions[topicPartition{commandsTopic, 0}]
-	read := func() *portion { return poller.readDirectly(l.ctx, &pos, nil) }
+	read := func() *portion { return poller.readDirectly(l.ctx, l.client, &pos, nil) }
 
 	// The embedded Kafka does not compare the epochs itself.
 	pos.next.Epoch = 7
