@@ -4,6 +4,7 @@ postgres: {existingSecret: cqrsflow-postgres}
 principals: {existingSecret: cqrsflow-principals}
 personalData: {existingSecret: cqrsflow-personal}
 ops: {existingSecret: cqrsflow-operator}
+backup: {schedule: never}
 startWaitSeconds: 300
 defaults:
   replicas: 1

@@ -5,5 +5,6 @@ elasticsearch: {urls: ["http://elasticsearch:9200"]}
 postgres: {existingSecret: cqrsflow-postgres}
 principals: {existingSecret: cqrsflow-principals}
 ops: {existingSecret: cqrsflow-operator}
+backup: {schedule: never}
 defaults:
   resources: {requests: {cpu: 20m, memory: 64Mi}}
