@@ -2,6 +2,8 @@ package app
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
@@ -42,7 +44,8 @@ func (a *App) checkVersionsAtStart(ctx context.Context, env *process.Env, featur
 	}
 
 	marks := consumerstate.New(env.Client, env.Kafka, checker.Prefix)
-	hasServed, err := retry(ctx, env, func() (bool, error) { return marks.HasServed(ctx, names...) })
+	served, err := retry(ctx, env, func() ([]string, error) { return marks.Served(ctx) })
+	hasServed := slices.ContainsFunc(names, func(name string) bool { return slices.Contains(served, name) })
 	if err != nil || hasServed {
 		return err
 	}
@@ -78,9 +81,15 @@ func (a *App) checkVersionsInMigrate(ctx context.Context, env *process.Env, feat
 	}
 
 	marks := consumerstate.New(env.Client, env.Kafka, checker.Prefix)
-	hasServed, err := retry(ctx, env, func() (bool, error) { return marks.HasServed(ctx, checker.Executable) })
+	served, err := retry(ctx, env, func() ([]string, error) { return marks.Served(ctx) })
 	if err != nil {
 		return err
+	}
+
+	// A rollback must not wait for the check, even if the later release has not recorded its digests yet.
+	hasServed := slices.Contains(served, checker.Executable)
+	if hasServed && strings.TrimSuffix(served[len(served)-1], withoutDatabase) != checker.Executable {
+		return nil
 	}
 
 	const isRequired = true

@@ -3,7 +3,6 @@ package consumerstate
 import (
 	"context"
 	"encoding/json"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,21 +15,25 @@ import (
 // servedPrefix begins the key of the record which says that an executable has served. A name of the executable follows.
 const servedPrefix = "served/"
 
-// HasServed reports whether MarkServed has been called with one of the names.
-func (t *Topic) HasServed(ctx context.Context, names ...string) (bool, error) {
+// Served returns the names with which MarkServed has been called, the latest last.
+func (t *Topic) Served(ctx context.Context) (names []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
 	ends, err := partitionlog.Ends(ctx, kadm.NewClient(t.client), 0, t.name)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 
-	isMark := func(record *kgo.Record) bool {
-		name, isServed := strings.CutPrefix(string(record.Key), servedPrefix)
-		return isServed && slices.Contains(names, name)
-	}
-	return partitionlog.Find(ctx, t.client, partitionlog.Span{Topic: t.name, To: ends[t.name]}, isMark)
+	span := partitionlog.Span{Topic: t.name, To: ends[t.name]}
+	err = partitionlog.Read(ctx, t.client, span, nil, func(record *kgo.Record) error {
+		if name, isServed := strings.CutPrefix(string(record.Key), servedPrefix); isServed {
+			names = append(names, name)
+		}
+
+		return nil
+	})
+	return names, err
 }
 
 // MarkServed records that an executable has been allowed to serve.
