@@ -5,6 +5,7 @@ package versions_test
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -249,6 +250,16 @@ func TestAnExecutableThatHasServedStarts(t *testing.T) {
 	requireRefusal(t, s.migrate(release{}), raiseVersion)
 	require.NoError(t, s.migrate(first))
 	s.mustStart(first)
+}
+
+func TestARollbackDoesNotWaitForTheCheck(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{executable: "first"})
+	s.mustStart(release{executable: "second"}, "command").stop() // This role records no digests.
+
+	var folded atomic.Int64
+	require.NoError(t, s.migrate(release{executable: "first", afterBooked: func(*hotelv1.Booking) { folded.Add(1) }}))
+	assert.Zero(t, folded.Load(), "events that migrate has passed to the aggregate")
 }
 
 func TestMigrateNoticesThatSettingsHaveChangedTheResults(t *testing.T) {

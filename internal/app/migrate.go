@@ -89,7 +89,8 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 		return err
 	}
 
-	if err := a.checkVersionsInMigrate(ctx, env, features); err != nil {
+	isRollback, err := a.checkVersionsInMigrate(ctx, env, features)
+	if err != nil {
 		return err
 	}
 
@@ -102,8 +103,9 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 
 	err = groups.Build(ctx)
 
-	// The next release may continue the versions that have been built, even if this one is never deployed.
-	if recorder := a.newRecorder(env, groups.Store); recorder != nil {
+	// The next release may continue the versions that have been built, even if this one is never deployed. After a
+	// rollback, the role project records the digests, so that nobody waits for that.
+	if recorder := a.newRecorder(env, groups.Store); recorder != nil && !isRollback {
 		recorder.Update(ctx)
 	}
 

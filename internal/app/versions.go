@@ -73,38 +73,40 @@ func (a *App) checkVersionsAtStart(ctx context.Context, env *process.Env, featur
 	return nil
 }
 
-// checkVersionsInMigrate runs the long check.
-func (a *App) checkVersionsInMigrate(ctx context.Context, env *process.Env, features *features) error {
+// checkVersionsInMigrate runs the long check, except in a rollback, during which the faulty release is still running.
+// In a rollback, this executable has served, and another one has begun to serve after it.
+func (a *App) checkVersionsInMigrate(
+	ctx context.Context, env *process.Env, features *features,
+) (isRollback bool, _ error) {
 	checker, ok := a.newVersionChecker(env, features)
 	if !ok {
-		return nil
+		return false, nil
 	}
 
 	marks := consumerstate.New(env.Client, env.Kafka, checker.Prefix)
 	served, err := retry(ctx, env, func() ([]string, error) { return marks.Served(ctx) })
 	if err != nil {
-		return err
+		return false, err
 	}
 
-	// A rollback must not wait for the check, even if the later release has not recorded its digests yet.
 	hasServed := slices.Contains(served, checker.Executable)
 	if hasServed && strings.TrimSuffix(served[len(served)-1], withoutDatabase) != checker.Executable {
-		return nil
+		return true, nil
 	}
 
 	const isRequired = true
 	store, err := openStoreForCheck(ctx, env, isRequired)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer store.Close()
 
 	checker.DB = store.Pool()
 	if hasServed {
-		return checker.CheckAgain(ctx, migrateCheckTime)
+		return false, checker.CheckAgain(ctx, migrateCheckTime)
 	}
 
-	return checker.Check(ctx, migrateCheckTime)
+	return false, checker.Check(ctx, migrateCheckTime)
 }
 
 // openStoreForCheck connects to PostgreSQL without migrating it, so that a refused release changes no table. Unless the
