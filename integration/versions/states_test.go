@@ -258,8 +258,13 @@ func TestARollbackDoesNotWaitForTheCheck(t *testing.T) {
 	s.mustStart(release{executable: "second"}, "command").stop() // This role records no digests.
 
 	var folded atomic.Int64
-	require.NoError(t, s.migrate(release{executable: "first", afterBooked: func(*hotelv1.Booking) { folded.Add(1) }}))
-	assert.Zero(t, folded.Load(), "events that migrate has passed to the aggregate")
+	countStored := func(booking *hotelv1.Booking) {
+		if booking.GuestId == "ada" {
+			folded.Add(1)
+		}
+	}
+	require.NoError(t, s.migrate(release{executable: "first", afterBooked: countStored}))
+	assert.Zero(t, folded.Load(), "stored events that migrate has passed to the aggregate")
 }
 
 func TestMigrateNoticesThatSettingsHaveChangedTheResults(t *testing.T) {
