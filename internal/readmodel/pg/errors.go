@@ -1,6 +1,8 @@
 package pg
 
 import (
+	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"io"
 	"net"
@@ -34,6 +36,8 @@ func IsUnreachable(err error) bool {
 		return false
 	case errors.As(err, &network), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
 		errors.Is(err, net.ErrClosed), errors.Is(err, puddle.ErrClosedPool):
+		return true
+	case errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone): // Migrations use database/sql.
 		return true
 	}
 

@@ -2,6 +2,8 @@ package pg
 
 import (
 	"context"
+	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +17,7 @@ import (
 func TestUnreachable(t *testing.T) {
 	_, connect := pgconn.Connect(t.Context(), "postgres://127.0.0.1:1/nowhere")
 	for _, err := range []error{
-		connect, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, puddle.ErrClosedPool,
+		connect, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, puddle.ErrClosedPool, driver.ErrBadConn, sql.ErrConnDone,
 		&net.OpError{Err: errors.New("refused")},
 	} {
 		if err = fmt.Errorf("query: %w", err); !IsUnreachable(err) || SQLState(err) != "" {
