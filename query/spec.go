@@ -18,24 +18,24 @@ import (
 type Spec[T any] struct {
 	// Path is the path of the request, such as "/v1/open-tickets" or "/v1/open-tickets/{customer}".
 	Path string
-	// Model is the name of the read model that the query reads. A request with Cqrs-After waits for this read model,
-	// and for the others whose views the statements read. Policies permit the query with the action "<model>.read".
+	// Model is the name of the read model that the query reads. Policies permit the query with the action
+	// "<model>.read".
 	Model string
-	// Relations lets callers run the query if they may see only the rows to which they are related (see
-	// decider.Relation). It maps the name of a relation to the SQL condition that the caller is in this relation. In a
-	// condition, $user stands for the caller's ID:
+	// Joins names the other read models whose views the statements read: lists, projections, "history" and
+	// "experiments". Reading any other fails with status 500. The query waits for Model and Joins alike, and as a live
+	// query it runs again when one of them changes.
 	//
-	//	{"driver": "parcels.driver = $user", "editors": "documents.editors @> ARRAY[$user]"}
+	// The caller also needs the permission for a joined read model, and gets 403 if a statement reads one without it.
+	// For "history", that is the permission for the history of all streams.
+	Joins []string
+	// Relations opens the query to callers who may see only the rows to which they are related. It names relations of
+	// an aggregate (decider.Relation) or of a projection (projection.Spec.Relations). The views in Request.Tx then
+	// contain only the caller's rows, so the statements need no condition for that. Whatever else Handle reads, such as
+	// a cache, is not restricted.
 	//
-	// Handle must then add Request.Scope to every statement that reads a table or a view. If the caller may see only
-	// some rows, and the scope does not restrict a statement, the query fails with status 500.
-	//
-	// Callers do not get the rows that they may see only because of other relations. If no rows remain for a caller,
-	// the query is denied. So a query without Relations is only for callers who may see all rows.
-	//
-	// Policies for a custom projection can use the relations that its queries name. Such a relation has one user,
-	// unless an aggregate declares a relation of the same name with several users.
-	Relations map[string]string
+	// In Model, only the named relations count, and a caller who has no rows through them is denied. In Joins, all
+	// relations count. A query without Relations is only for callers who may see all rows of what it reads.
+	Relations []string
 	// Public lets callers without a login reach the query, also as a live query. The default is
 	// false. A policy must still permit "<model>.read" to any principal or to Anonymous; otherwise these callers get
 	// 401.
@@ -47,8 +47,8 @@ type Spec[T any] struct {
 	Summary string
 	// Params maps the name of each permitted query parameter to a sentence that describes the parameter.
 	Params map[string]string
-	// Handle runs the query. It may be called concurrently. It is called again if it has joined a read model that was
-	// behind, and for a live query when the read model has changed.
+	// Handle runs the query. It may be called concurrently. It is called again if a rebuild has replaced a view
+	// meanwhile, and for a live query when a read model has changed.
 	//
 	// The category of an error determines the HTTP status:
 	//
@@ -67,31 +67,16 @@ type Request struct {
 	// Tx is a read-only transaction. All of its statements see the same snapshot of the read models. The views of the
 	// read models come first in the search path, so their names need no schema. Tx is nil if Spec.Model is an
 	// elasticsearch.Index.
+	//
+	// If the caller may see only some rows or has a tenant, the query fails with status 500 if a statement names the
+	// schema of the tables behind the views, or if Handle calls Tx.Conn. With only some rows, it also fails if a
+	// statement reaches a view in another way than by its name alone: with its schema, or through a view of yours.
 	Tx pgx.Tx
 	// Tenant is the caller's tenant, if the application has tenants. In Tx, the views contain only this tenant's rows.
 	// If a statement reads one of the all_ views instead, the query fails with status 500.
 	Tenant string
 	// Principal is the caller.
 	Principal principal.Principal
-	// Scope is an SQL condition that selects the rows that the caller may see. It is made of the conditions in
-	// Spec.Relations, and is "true" if the caller may see all rows. It has no parameters and contains no input of the
-	// caller, so it is safe to add to a statement that runs in Tx:
-	//
-	//	`SELECT id FROM parcels WHERE depot = $1 AND ` + r.Scope
-	//
-	// If the caller may see only some rows, the query fails with status 500 in these cases:
-	//
-	//   - A statement lacks the scope, even if it only reads by the IDs that an earlier statement has returned.
-	//   - An OR bypasses the scope, as in "WHERE a OR b AND scope". Write "WHERE (a OR b) AND scope".
-	//   - The scope is negated, or is only in the ON clause of an outer join, which keeps the rows that do not match.
-	//   - A part of a UNION lacks the scope.
-	//   - A join, a subquery or a window function reads other rows of the view to which the scope applies.
-	//   - A statement returns rows of another view that it does not look up by a column of the restricted rows, as in
-	//     "JOIN scans ON scans.parcel = $1". Write "JOIN scans ON scans.parcel = parcels.id".
-	//   - A statement reads the tables behind the views, or the handler calls Tx.Conn.
-	//
-	// The check reads the text of a statement. It does not look into views or functions that you have created.
-	Scope string
 	// Path contains the variables of the path, by name.
 	Path map[string]string
 	// Params contains the query parameters, by name.

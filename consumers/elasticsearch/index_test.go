@@ -72,7 +72,7 @@ func TestJoinedAggregateNeedsAList(t *testing.T) {
 
 func TestQueryOfAnIndexCannotApplyRelations(t *testing.T) {
 	owned := baskets.ByLoyalty
-	owned.Relations = map[string]string{"owner": "customer = $user"}
+	owned.Relations = []string{"owner"}
 
 	_, err := program.New(append(shop.Parts(), elasticsearch.Part(baskets.Index), cqrsflow.Query(owned))...)
 

@@ -43,6 +43,22 @@ type Spec struct {
 	// The key's value names the read model's table or view from which that view selects. If SQLViews is nil, there is
 	// one view, which shows the table or view that is named after the projection.
 	SQLViews map[string]string
+	// Relations lets policies permit single rows (see decider.Relation). It contains, by view and by relation, the SQL
+	// condition that the caller is in this relation with a row. $user stands for the caller's ID, and a subquery can
+	// read the projection's tables:
+	//
+	//	{
+	//		"parcels": {"driver": "driver = $user", "watchers": "watchers @> ARRAY[$user]"},
+	//		"scans":   {"driver": "scans.parcel IN (SELECT p.id FROM parcels p WHERE p.driver = $user)"},
+	//		"depots":  {"driver": "true", "watchers": "true"},
+	//	}
+	//
+	// In a custom query, a view then contains only the rows that the caller may see. If it lacks a relation on which
+	// that depends, reading it fails. The condition "true" puts every user into the relation, and "false" nobody.
+	//
+	// A relation has one user, unless an aggregate declares a relation of the same name with several users. Changing
+	// Relations requires no new SchemaVersion.
+	Relations map[string]map[string]string
 
 	// On contains the handlers for event types. Events of other types are ignored. If one of the types has personal
 	// fields, On must also have a handler for decider.Forgotten, which removes the erased data from the tables.

@@ -19,7 +19,13 @@ var migrations embed.FS
 
 // Roster joins students and courses. The SQL never mentions the tenant (the organisation), because each statement sees
 // only the rows of the event's or the caller's tenant.
-var Roster = projection.Spec{Name: "roster", SchemaVersion: 2, Migrations: migrations, On: []projection.Handler{
+var Roster = projection.Spec{
+	Name: "roster", SchemaVersion: 2, Migrations: migrations, On: rosterHandlers,
+	// The condition that the caller teaches the course of a row in the view roster.
+	Relations: map[string]map[string]string{"roster": {"teachers": "$user = ANY (teachers)"}},
+}
+
+var rosterHandlers = []projection.Handler{
 	projection.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.StudentRegistered) {
 		q.Queue(`INSERT INTO person (id, name) VALUES ($1, $2)`, e.Stream, body.Name)
 	}),
@@ -44,7 +50,7 @@ var Roster = projection.Spec{Name: "roster", SchemaVersion: 2, Migrations: migra
 	projection.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseLeft) {
 		q.Queue(`DELETE FROM seat WHERE course = $1 AND student = $2`, body.Course, e.Stream)
 	}),
-}}
+}
 
 // Seat is a line of a roster.
 type Seat struct {
@@ -59,12 +65,12 @@ var RosterOfCourse = query.Spec[[]Seat]{
 	Path:    "/v1/rosters/{id}",
 	Model:   Roster.Name,
 	Summary: "List who takes a course.",
-	// Request.Scope is made of this condition if the policies restrict the caller.
-	Relations: map[string]string{"teachers": "$user = ANY (teachers)"},
+	// Teachers may call it, and the view then contains only their rows.
+	Relations: []string{"teachers"},
 	Handle: func(ctx context.Context, r *query.Request) ([]Seat, error) {
 		// If Query fails, pgx returns the error when the rows are collected.
 		rows, _ := r.Tx.Query(ctx, `SELECT title, student, name, since FROM roster
-			WHERE course = $1 AND `+r.Scope+` ORDER BY since, student`, r.Path["id"])
+			WHERE course = $1 ORDER BY since, student`, r.Path["id"])
 		return pgx.CollectRows(rows, pgx.RowToStructByPos[Seat])
 	},
 }

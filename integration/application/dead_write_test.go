@@ -44,7 +44,9 @@ var countPlaced = query.Spec[int]{
 }
 
 // countJoined belongs to a read model without dead letters.
-var countJoined = query.Spec[int]{Path: "/v1/joined", Model: "orders", Handle: countPlaced.Handle}
+var countJoined = query.Spec[int]{
+	Path: "/v1/joined", Model: "orders", Joins: []string{placedOrders.Name}, Handle: countPlaced.Handle,
+}
 
 func TestAQueryAfterADeadLetteredWriteFails(t *testing.T) {
 	t.Parallel()

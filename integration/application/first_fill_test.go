@@ -23,7 +23,7 @@ func TestTenantsAndJoinsOfTheHistoryWaitForTheFirstFill(t *testing.T) {
 	t.Parallel()
 	configs := make(chan *pgx.ConnConfig, 1)
 	countEvents := query.Spec[int]{
-		Path: "/v1/event-count", Model: "orders",
+		Path: "/v1/event-count", Model: "orders", Joins: []string{"history"},
 		Handle: func(ctx context.Context, r *query.Request) (n int, err error) {
 			select {
 			case configs <- r.Tx.Conn().Config():

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 )
 
 // ReadModel defines the tables of a read model, and how events change them. Each version of a read model (see package
@@ -96,6 +99,27 @@ type Typed interface {
 	ReadModel
 	// Columns returns the computed columns as in a SELECT, such as "(state->>'dueAt')::timestamptz AS due_at".
 	Columns() []string
+}
+
+// Related is a ReadModel whose views can be filtered for callers who may see only some rows.
+type Related interface {
+	ReadModel
+	// Relations returns the conditions of the relations. They can change without a new version.
+	Relations() sqlviews.Relations
+}
+
+// RelationsOf returns the relations of a model, which has none unless it is Related.
+func RelationsOf(model ReadModel) sqlviews.Relations {
+	if related, ok := model.(Related); ok {
+		return related.Relations()
+	}
+
+	return nil
+}
+
+// ViewsOf describes the views of a model for custom queries.
+func ViewsOf(model ReadModel) sqlviews.Views {
+	return sqlviews.Views{Names: slices.Sorted(maps.Keys(model.Views())), Relations: RelationsOf(model)}
 }
 
 // Declared is a ReadModel whose data also depends on a declaration in the application, such as the fields to search.

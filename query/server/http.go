@@ -18,8 +18,8 @@ func Endpoints() []api.Endpoint {
 // ListEndpoints returns the endpoints for a page of a list, and for one of its rows.
 func ListEndpoints(list *listing.List) (page, row api.Endpoint) { return httpapi.ListEndpoints(list) }
 
-// Endpoint returns the endpoint of the query.
-func (q Query) Endpoint() api.Endpoint { return httpapi.CustomEndpoint(q.Operation, q.Reads) }
+// QueryEndpoint returns the endpoint of a custom query.
+func QueryEndpoint(q Query) api.Endpoint { return httpapi.CustomEndpoint(q.Operation, q.Reads) }
 
 // HTTPRoutes returns the routes of all queries, and the handler that serves them as live queries.
 func HTTPRoutes(cfg HTTPConfig, guard *access.Guard, service *Service) ([]api.Route, api.LiveHandler) {

@@ -26,21 +26,12 @@ type (
 	Service = service.Service
 	// Operation is a query.Spec with its Go type erased.
 	Operation = service.Operation
-	// View is an item of Operation.Views.
-	View = service.View
+	// Query is a custom query with its read models.
+	Query = service.Query
 )
 
 // OperationOf returns the Spec with its Go type erased.
 func OperationOf[T any](spec query.Spec[T]) Operation { return service.OperationOf(spec) }
-
-// Query is a custom query with its read model.
-type Query struct {
-	Operation
-	// Reads is the read model that the query reads.
-	Reads readstore.Model
-	// Action is the action that policies must permit for the query, such as "orders.read".
-	Action string
-}
 
 // Config configures the query service.
 type Config struct {

@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
@@ -42,6 +43,7 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 		IsFilling:     waiter.IsFilling,
 		IsRefilling:   waiter.IsRefilling,
 		Gaps:          waiter.Gaps,
+		MissedChanges: readstore.NewMissedChanges(history, waiter).Of,
 		Connections:   connections,
 		HasLogin:      c.HasLogin,
 		Guard:         c.Guard,
@@ -70,7 +72,7 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 	}
 
 	for _, custom := range c.Queries {
-		sources.CustomQueries = append(sources.CustomQueries, custom.bind(c.Pool, indexes[custom.Model]))
+		sources.CustomQueries = append(sources.CustomQueries, bind(custom, c.Pool, indexes[custom.Model]))
 	}
 
 	sources.WaitFor = WaitFor(c.Models, sources.Lists)
@@ -107,11 +109,11 @@ func (disabledIndex) Wait(context.Context, []event.Position) ([]event.Position, 
 
 func (disabledIndex) Bind(context.Context, string) (context.Context, error) { return nil, errIndexOff }
 
-// bind connects the query with the search index that it reads or, if index is nil, with PostgreSQL.
-func (q Query) bind(pool pg.DB, index reads.SearchIndex) CustomQuery {
-	handle := func(ctx context.Context, r *query.Request) (any, error) {
+// bind connects a query with the search index that it reads or, if index is nil, with PostgreSQL.
+func bind(q Query, pool pg.DB, index reads.SearchIndex) CustomQuery {
+	handle := func(ctx context.Context, caller sqlviews.Caller, r *query.Request) (any, error) {
 		if index == nil {
-			return q.Run(ctx, pool, r)
+			return q.Run(ctx, pool, caller, r)
 		}
 
 		ctx, err := index.Bind(ctx, r.Tenant)
@@ -121,7 +123,7 @@ func (q Query) bind(pool pg.DB, index reads.SearchIndex) CustomQuery {
 
 		return q.RunWithoutTx(ctx, r)
 	}
-	return CustomQuery{Operation: q.Operation, Reads: q.Reads, Action: q.Action, Handle: handle}
+	return CustomQuery{Query: q, Handle: handle}
 }
 
 // WaitFor returns the read models behind each value of the header Cqrs-Wait-For: sql, history and, if a list can be
@@ -171,7 +173,9 @@ func queriedModels(sources Sources) []string {
 	}
 
 	for _, custom := range sources.CustomQueries {
-		names = append(names, custom.Reads.Name)
+		for model := range custom.Reads.WithJoins() {
+			names = append(names, model.Name)
+		}
 	}
 
 	return names

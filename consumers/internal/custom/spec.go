@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 )
 
 // CheckSpec verifies that the fields of a spec fit together. Errors wrap event.ErrConfig.
@@ -33,6 +36,26 @@ func CheckSpec(spec projection.Spec) error {
 	if spec.Apply == nil && selectsInput {
 		return fmt.Errorf("%w: projection %s sets Aggregates, Outcomes or Raw, which need Apply; with On, the "+
 			"handlers select the events", event.ErrConfig, spec.Name)
+	}
+
+	return checkRelations(spec)
+}
+
+func checkRelations(spec projection.Spec) error {
+	views := FromSpec(spec).Views()
+	for _, view := range slices.Sorted(maps.Keys(spec.Relations)) {
+		if views[view] == "" {
+			return fmt.Errorf("%w: projection %s has Relations for the view %q, but its views are %s", event.ErrConfig,
+				spec.Name, view, strings.Join(slices.Sorted(maps.Keys(views)), ", "))
+		}
+
+		for _, name := range slices.Sorted(maps.Keys(spec.Relations[view])) {
+			condition := spec.Relations[view][name]
+			if !sqlviews.NamesUser(condition) && condition != "true" && condition != "false" {
+				return fmt.Errorf(`%w: projection %s: the condition of the view %s for the relation %q must contain `+
+					`$user, as in %q, or be "true" or "false"`, event.ErrConfig, spec.Name, view, name, name+" = $user")
+			}
+		}
 	}
 
 	return nil
@@ -83,6 +106,7 @@ type queuedSpec struct{ specModel }
 var (
 	_ readmodel.Indexed  = specModel{}
 	_ readmodel.Typed    = specModel{}
+	_ readmodel.Related  = specModel{}
 	_ readmodel.Declared = specModel{}
 	_ readmodel.Retained = specModel{}
 	_ readmodel.Durable  = specModel{}
@@ -99,6 +123,8 @@ func (m specModel) Columns() []string          { return m.spec.ViewColumns }
 func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
 func (m specModel) Parallel() bool             { return m.spec.Parallel }
 func (m specModel) Durable() bool              { return m.spec.Durable }
+
+func (m specModel) Relations() sqlviews.Relations { return m.spec.Relations }
 
 // ErasesBesideApply is for readmodel.ErasesBesideApply.
 func (m specModel) ErasesBesideApply() bool {

@@ -43,6 +43,7 @@ var (
 	_ readmodel.Typed    = Model{}
 	_ readmodel.Queued   = Model{}
 	_ readmodel.Declared = Model{}
+	_ readmodel.Related  = Model{}
 	_ readmodel.Listed   = Model{}
 )
 

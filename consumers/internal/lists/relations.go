@@ -9,6 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 )
 
 // userSeparator joins the users of a relation, because PostgreSQL has no arrays of arrays with different lengths. It is
@@ -22,6 +24,22 @@ func columnType(relation aggregates.Relation) string {
 	}
 
 	return "text"
+}
+
+// Relations implements readmodel.Related.
+func (m Model) Relations() sqlviews.Relations {
+	conditions := map[string]string{}
+	for _, relation := range m.List.Type.Relations {
+		column := listing.RelationColumn(relation)
+		conditions[relation.Name] = column + " = $user"
+		if relation.Many {
+			// PostgreSQL assumes that either test matches one of a few hundred rows. With only one, it would expect to
+			// reach a LIMIT sooner without the index, and would read the whole table for a user with few rows.
+			conditions[relation.Name] = column + " @> ARRAY[$user] AND " + column + " && ARRAY[$user]"
+		}
+	}
+
+	return sqlviews.Relations{m.Name(): conditions}
 }
 
 // usersOf returns the users in a relation for each row, joined by userSeparator.

@@ -92,6 +92,10 @@ func (s catalog) migrateModel(
 		return fmt.Errorf("versions of %s: %w", model.Name(), err)
 	}
 
+	if err := s.guardViews(ctx, conn, model.Name()); err != nil {
+		return fmt.Errorf("views of %s: %w", model.Name(), err)
+	}
+
 	for _, version := range versions {
 		if version.SchemaVersion != model.SchemaVersion() || version.State != operator.VersionActive {
 			continue
@@ -120,6 +124,10 @@ func (s catalog) migrateVersion(
 	}
 
 	if err := s.checkUnchanged(ctx, conn, model, version); err != nil {
+		return err
+	}
+
+	if err := s.checkRelations(ctx, conn, model, version); err != nil {
 		return err
 	}
 
@@ -259,7 +267,7 @@ func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, model readmodel.Re
 			AND obj_description(oid, 'pg_class') = $4) = cardinality($1)
 		AND NOT EXISTS (SELECT FROM unnest($1) AS v, unnest($2::text[]) AS c WHERE NOT EXISTS (
 			SELECT FROM information_schema.columns WHERE table_schema = $3 AND table_name = v AND column_name = c))`,
-		names, columns, s.Views(), s.markOf(model.Name())).Scan(&complete)
+		names, columns, s.Views(), s.MarkOf(model.Name())).Scan(&complete)
 	return !complete, err
 }
 
@@ -282,9 +290,6 @@ func (s catalog) outdatedViews(ctx context.Context, tx pgx.Tx, model readmodel.R
 		FROM {meta}.consumers WHERE consumer = $1`), model.Name(), version, views, tables).Scan(&outdated)
 	return outdated, err
 }
-
-// markOf returns the SQL comment that marks a view as belonging to a projection.
-func (s catalog) markOf(projection string) string { return s.Mark() + " " + projection }
 
 // viewNames returns the sorted names of the model's views.
 func viewNames(m readmodel.ReadModel) []string {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/operator"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 )
 
 // StoredVersion is a version of a projection in the database, regardless of which application created it.
@@ -60,7 +61,7 @@ func (s *Store) Withdraw(ctx context.Context, projection string) error {
 			}
 		}
 
-		return nil
+		return sqlviews.DropFilters(ctx, tx, s.Names, projection)
 	})
 }
 
@@ -71,6 +72,10 @@ func (s *Store) Remove(ctx context.Context, projection string) error {
 		rows, _ := tx.Query(ctx, s.SQL(`SELECT version FROM {meta}.versions WHERE consumer = $1`), projection)
 		versions, err := pgx.CollectRows(rows, pgx.RowTo[int])
 		if err != nil {
+			return err
+		}
+
+		if err := sqlviews.DropFilters(ctx, tx, s.Names, projection); err != nil {
 			return err
 		}
 
@@ -104,7 +109,7 @@ func (s *Store) withViews(ctx context.Context, operation, projection string, cha
 
 		rows, _ := tx.Query(ctx, `SELECT oid::regclass::text, pg_get_viewdef(oid) FROM pg_class
 			WHERE relnamespace = to_regnamespace(quote_ident($1)) AND relkind = 'v'
-				AND obj_description(oid, 'pg_class') = $2`, s.Views(), s.markOf(projection))
+				AND obj_description(oid, 'pg_class') = $2`, s.Views(), s.MarkOf(projection))
 		views, err := pgx.CollectRows(rows, pgx.RowToStructByPos[view])
 		if err != nil {
 			return err

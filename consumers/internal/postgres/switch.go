@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
@@ -170,80 +167,6 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersi
 	}
 
 	return v.store.createViewsWithRetry(ctx, tx, v.model, newVersion.Number)
-}
-
-// A switch waits up to viewAttempts times, each for viewTimeout, for queries that have locked a view. A query that uses
-// two views could deadlock with the switch. PostgreSQL would detect the deadlock after a second and abort either
-// transaction. With these short timeouts, the switch gives up first.
-const (
-	viewAttempts = 20
-	viewTimeout  = 100 * time.Millisecond
-)
-
-// createViewsWithRetry calls createViews, and tries again if a query holds the lock on a view for too long.
-func (s catalog) createViewsWithRetry(ctx context.Context, tx pgx.Tx, m readmodel.ReadModel, version int) error {
-	if err := setLockTimeout(ctx, tx, viewTimeout); err != nil {
-		return err
-	}
-
-	for attempt := 1; ; attempt++ {
-		// The nested transaction is a savepoint, so a lock timeout does not abort the outer transaction.
-		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return s.createViews(ctx, tx, m, version) })
-		if !isLockTimeout(err) || attempt == viewAttempts {
-			return err
-		}
-
-		if err := backoff.Sleep(ctx, viewTimeout/4); err != nil {
-			return err
-		}
-	}
-}
-
-// createViews creates the model's views, or replaces the views of another version. It uses one transaction, so readers
-// never see a mix of two versions.
-func (s catalog) createViews(ctx context.Context, tx pgx.Tx, model readmodel.ReadModel, version int) error {
-	for _, view := range viewNames(model) {
-		name := pgx.Identifier{s.Views(), view}.Sanitize()
-		var hasOtherOwner bool
-		err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL
-			AND NOT starts_with(coalesce(obj_description(to_regclass($1), 'pg_class'), ''), $2)`,
-			name, s.Mark()).Scan(&hasOtherOwner)
-		if err != nil {
-			return fmt.Errorf("view %s: %w", view, err)
-		}
-		if hasOtherOwner {
-			return s.NameConflict("the table or view " + s.Views() + "." + view)
-		}
-
-		err = replaceView(ctx, tx, name, viewQuery(model, s.Version(model.Name(), version), view))
-		if pg.SQLState(err) == codeUndefinedTable {
-			err = fmt.Errorf("%w; readers see the table or view of that name, so add one in a new migration", err)
-		}
-		if err != nil {
-			return fmt.Errorf("view %s: %w", view, err)
-		}
-
-		if _, err := tx.Exec(ctx, s.Comment("VIEW "+name, model.Name())); err != nil {
-			return fmt.Errorf("view %s: %w", view, err)
-		}
-	}
-
-	return nil
-}
-
-// viewQuery returns the query of one of the model's views, for the version in a schema.
-func viewQuery(model readmodel.ReadModel, schema, view string) string {
-	columns := strings.Join(append([]string{"*"}, computedColumns(model)...), ", ")
-	return fmt.Sprintf("SELECT %s FROM %s.%s", columns, quote(schema), quote(model.Views()[view]))
-}
-
-// computedColumns returns the columns that the views contain in addition to those of the tables.
-func computedColumns(m readmodel.ReadModel) []string {
-	if t, ok := m.(readmodel.Typed); ok {
-		return t.Columns()
-	}
-
-	return nil
 }
 
 // isLockTimeout reports whether a statement has given up waiting for a lock.

@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 )
 
 //go:embed tenants.sql
@@ -199,6 +200,9 @@ func (m model) Columns() []string {
 
 	return nil
 }
+
+// Relations returns the relations of the wrapped model, if any.
+func (m model) Relations() sqlviews.Relations { return readmodel.RelationsOf(m.ReadModel) }
 
 // RetainedTables returns the new names of the wrapped model's retained tables.
 func (m model) RetainedTables() (tables []string) {

@@ -136,7 +136,7 @@ func (s *Set) addTestedRelation(policy *ast.Policy, queries []string, relation s
 	}
 	if len(lacking) > 0 {
 		return fmt.Errorf("the rows of %s have no relation %q; an aggregate declares it with decider.Relation, "+
-			"and a query of a custom projection in its Relations", strings.Join(lacking, ", "), relation)
+			"and a projection in its Relations", strings.Join(lacking, ", "), relation)
 	}
 
 	return nil

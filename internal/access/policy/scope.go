@@ -47,6 +47,15 @@ func (s Scope) IsNone() bool { return len(s.Terms) == 0 }
 // IsPartial reports whether the relations of a row decide if the scope contains the row.
 func (s Scope) IsPartial() bool { return !s.IsAll() && !s.IsNone() }
 
+// Relations returns the relations that the terms test. A name can occur more than once.
+func (s Scope) Relations() (names []string) {
+	for _, term := range s.Terms {
+		names = slices.Concat(names, term.In, term.NotIn)
+	}
+
+	return names
+}
+
 // Contains reports whether the scope contains a row that has these members.
 func (s Scope) Contains(members aggregates.Members) bool {
 	isIn := func(relation string) bool { return slices.Contains(members[relation], s.User) }

@@ -266,7 +266,7 @@ func (v *Vocabulary) addRelations(types []*aggregates.Type, readModels []ReadMod
 
 	for _, model := range readModels {
 		if len(model.Relations) > aggregates.MaxRelations {
-			return fmt.Errorf("%w: policies: the queries of the read model %s have %d relations; at most %d are "+
+			return fmt.Errorf("%w: policies: the read model %s has %d relations; at most %d are "+
 				"allowed", event.ErrConfig, model.Name, len(model.Relations), aggregates.MaxRelations)
 		}
 

@@ -63,17 +63,20 @@ func (c *Catalog) IndexModels() []readstore.Model { return c.modelsOf(c.Indexes)
 func (c *Catalog) modelsOf(projections []readmodel.Projection) []readstore.Model {
 	var out []readstore.Model
 	for _, p := range projections {
-		m := readstore.Model{Name: p.Model.Name(), Tenanted: aggregates.HasTenants(c.Logs, p.Aggregates)}
-		_, m.IsIndex = p.Model.(readmodel.SearchIndex)
-
-		for _, name := range p.Aggregates {
-			m.Aggregates = append(m.Aggregates, aggregates.LogOf(c.Logs, name).Name)
-		}
-
-		out = append(out, m)
+		out = append(out, c.modelOf(p))
 	}
 
 	return out
+}
+
+func (c *Catalog) modelOf(p readmodel.Projection) readstore.Model {
+	m := readstore.Model{Name: p.Model.Name(), Tenanted: aggregates.HasTenants(c.Logs, p.Aggregates)}
+	_, m.IsIndex = p.Model.(readmodel.SearchIndex)
+	for _, name := range p.Aggregates {
+		m.Aggregates = append(m.Aggregates, aggregates.LogOf(c.Logs, name).Name)
+	}
+
+	return m
 }
 
 // Layouts returns how the streams are laid out in each log, for the topology.

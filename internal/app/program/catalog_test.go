@@ -164,10 +164,20 @@ func TestMistakes(t *testing.T) {
 		q := newQuery(path, model)
 		return Entry{Query: &q}
 	}
-	related := func(model, relation, condition string) Entry {
+	related := func(model, relation string) Entry {
 		part := queryPart("/v1/notes", model)
-		part.Query.Relations = map[string]string{relation: condition}
+		part.Query.Relations = []string{relation}
 		return part
+	}
+	joining := func(joins ...string) Entry {
+		part := queryPart("/v1/notes", "notes")
+		part.Query.Joins = joins
+		return part
+	}
+	withCondition := func(view, condition string) Entry {
+		return model(func(m *projection.Spec) {
+			m.Relations = map[string]map[string]string{view: {"driver": condition}}
+		})
 	}
 	fine := model(func(*projection.Spec) {})
 	misspelled := *applyProjection("daily_sales", "tikcet")
@@ -284,11 +294,14 @@ func TestMistakes(t *testing.T) {
 			queryPart("/v1/notes/{id}", "notes"),
 			queryPart("/v1/notes/late", "notes"),
 		},
-		`the query /v1/notes has no Handle`: {fine, {Query: &empty}},
-		`"driver" must contain $user`:       {fine, related("notes", "driver", "driver = $1")},
-		`the relation "driver", which the aggregate order does not have`: {
+		`the query /v1/notes has no Handle`:                                              {fine, {Query: &empty}},
+		`"driver" must contain $user`:                                                    {withCondition("notes", "driver = $1")},
+		`for the view "note", but its views are notes`:                                   {withCondition("note", "driver = $user")},
+		`the read model "nots", which this program does not add; it adds notes, history`: {fine, joining("nots")},
+		`names the read model notes twice`:                                               {fine, joining("notes")},
+		`the relation "driver", which none of its read models has`: {
 			withList(order, "status"),
-			related("orders", "driver", "driver = $user"),
+			related("orders", "driver"),
 		},
 	} {
 		_, err := resolve(Builtins{

@@ -43,7 +43,7 @@ func (c *Catalog) queryEndpoints() (all []api.Endpoint) {
 	}
 
 	for _, custom := range c.Queries {
-		all = append(all, custom.Endpoint())
+		all = append(all, queryserver.QueryEndpoint(custom))
 	}
 
 	return all

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
 // CommandLine is the name of the service that publishes commands from the command line: "service:cli".
@@ -17,19 +18,11 @@ const CommandLine = "cli"
 
 // Vocabulary returns all names that a program's policies can refer to.
 func Vocabulary(set *Catalog) (*policy.Vocabulary, error) {
-	// Custom projections do not belong to a single aggregate, so policies name them separately. Their relations are
-	// those that their queries apply.
+	// Custom projections do not belong to a single aggregate, so policies name them separately.
 	var models []policy.ReadModel
 	for _, p := range slices.Concat(set.Projections, set.Indexes) {
-		var relations []string
-		for _, query := range set.Queries {
-			if query.Model == p.Model.Name() {
-				relations = append(relations, query.RelationNames()...)
-			}
-		}
-
-		slices.Sort(relations)
-		models = append(models, policy.ReadModel{Name: p.Model.Name(), Relations: slices.Compact(relations)})
+		relations := readmodel.RelationsOf(p.Model).Names()
+		models = append(models, policy.ReadModel{Name: p.Model.Name(), Relations: relations})
 	}
 
 	return policy.NewVocabulary(set.Types, models...)
@@ -112,6 +105,12 @@ func (c *Catalog) NewGuard(policies *policy.Engine, log *slog.Logger) *access.Gu
 	for _, custom := range c.Queries {
 		if custom.Reads.Tenanted {
 			cfg.TenantQueries = append(cfg.TenantQueries, custom.Action)
+		}
+
+		for _, joined := range custom.Reads.Joins {
+			if joined.Tenanted { // The guard already knows the actions of lists and of the history.
+				cfg.TenantQueries = append(cfg.TenantQueries, joined.Name+".read")
+			}
 		}
 	}
 

@@ -1,12 +1,10 @@
 package program
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 
-	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
@@ -49,58 +47,12 @@ func (r *resolver) addQuery(entry Entry) error {
 		return configErrorf("the query %s has no Handle", resolved.Path)
 	}
 
-	var modelNames []string
-	for _, model := range slices.Concat(r.catalog.Models(), r.catalog.IndexModels()) {
-		if model.Name == resolved.Model {
-			resolved.Reads = model
-			resolved.Action = model.Name + ".read"
-		}
-
-		modelNames = append(modelNames, model.Name)
-	}
-
-	if resolved.Reads.Name == "" {
-		return configErrorf("the query %s reads the read model %q, which this program does not add; it adds %s",
-			resolved.Path, resolved.Model, cmp.Or(strings.Join(modelNames, ", "), "none"))
-	}
-
-	if resolved.Reads.IsIndex && len(resolved.RelationNames()) > 0 {
-		return configErrorf("the query %s reads a search index, so it cannot have Relations: an index lags "+
-			"behind the relations", resolved.Path)
+	if err := r.connectQuery(&resolved); err != nil {
+		return err
 	}
 
 	if err := checkPublicQuery(resolved); err != nil {
 		return err
-	}
-
-	resolved.SchemaVersions = map[string]int{}
-	resolved.Views = map[string]queryserver.View{}
-	for _, projection := range r.catalog.ReadModels() {
-		resolved.SchemaVersions[projection.Model.Name()] = projection.Model.SchemaVersion()
-	}
-
-	for _, projection := range append(r.catalog.ReadModels(), consumerserver.HistoryProjection()) {
-		for name, table := range projection.Model.Views() {
-			resolved.Views[name] = queryserver.View{Model: projection.Model.Name(), Table: table}
-		}
-	}
-
-	if err := resolved.CheckRelations(); err != nil {
-		return err
-	}
-
-	for _, list := range r.catalog.Lists {
-		if list.Name() != resolved.Model {
-			continue
-		}
-
-		resolved.Action = list.Type.Plural + ".read"
-		for _, name := range resolved.RelationNames() {
-			if _, isDeclared := list.Type.Relation(name); !isDeclared {
-				return configErrorf("the query %s applies the relation %q, which the aggregate %s does not have: add "+
-					"decider.Relation", resolved.Path, name, list.Type.Name)
-			}
-		}
 	}
 
 	r.catalog.Queries = append(r.catalog.Queries, resolved)

@@ -22,6 +22,8 @@ type resolver struct {
 	names map[string]string
 	// views maps the names of SQL views to the names of their read models.
 	views map[string]string
+	// builtinModels are the projections of cqrsflow and of its features.
+	builtinModels []readmodel.Projection
 	// builtinPaths are the paths of the built-in API.
 	builtinPaths []string
 	// catalog is the result so far.
@@ -31,9 +33,10 @@ type resolver struct {
 // resolve checks the parts and returns them as a Catalog. Errors wrap event.ErrConfig.
 func resolve(builtins Builtins, types []*aggregates.Type, entries []Entry) (Catalog, error) {
 	r := &resolver{
-		builtinPaths: builtins.Paths,
-		names:        map[string]string{},
-		views:        map[string]string{},
+		builtinModels: builtins.Projections,
+		builtinPaths:  builtins.Paths,
+		names:         map[string]string{},
+		views:         map[string]string{},
 		catalog: Catalog{
 			Types:   types,
 			Closed:  builtins.Closed,

@@ -56,7 +56,7 @@ func endpointsOf(f *apitest.Fixture) []api.Endpoint {
 	}
 
 	for _, custom := range f.Config.Reads.CustomQueries() {
-		all = append(all, queryserver.Query{Operation: custom.Operation, Reads: custom.Reads}.Endpoint())
+		all = append(all, queryserver.QueryEndpoint(custom.Query))
 	}
 
 	return all

@@ -15,6 +15,9 @@ import (
 // contains the exact prefix, because prefixes such as "shop.eu" and "shop-eu" result in the same schema names.
 func (n Names) Mark() string { return "owned by cqrsflow, prefix " + n.prefix() + ";" }
 
+// MarkOf returns the comment with a note, such as the name of the read model to which a view belongs.
+func (n Names) MarkOf(note string) string { return n.Mark() + " " + note }
+
 // maxNameBytes is the longest identifier in bytes. PostgreSQL truncates longer ones, so two versions of a read model
 // could end up in the same schema.
 const maxNameBytes = 63

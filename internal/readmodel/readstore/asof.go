@@ -111,6 +111,13 @@ func (h *History) State(
 	stream event.StreamID,
 	at At,
 ) (aggregates.Snapshot, error) {
+	return h.state(ctx, visibleStream(ctx), aggregate, stream, at)
+}
+
+// state implements State. from is servedStream or recordedStream.
+func (h *History) state(
+	ctx context.Context, from, aggregate string, stream event.StreamID, at At,
+) (aggregates.Snapshot, error) {
 	typ, address, err := h.resolveStream(ctx, aggregate, stream)
 	if err != nil {
 		return aggregates.Snapshot{}, err
@@ -144,7 +151,6 @@ func (h *History) State(
 	}
 
 	// Rows are folded as they arrive, so that a long stream is never in memory as a whole.
-	from := visibleStream(ctx)
 	upToPoint, point := at.condition()
 	rows, _ := h.pool.Query(ctx, eventSelect+from+`AND version > $4 `+upToPoint+` ORDER BY version`,
 		append([]any{aggregate, string(stream), address.Tenant, int64(snapshot.Version)}, point...)...)

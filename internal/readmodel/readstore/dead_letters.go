@@ -62,10 +62,7 @@ const (
 // Call Gaps after Wait. It needs no query while the read model has no dead letters.
 func (w *Waiter) Gaps(ctx context.Context, model Model, tenant string, positions []event.Position) (Gaps, error) {
 	names := []string{model.Name, model.Mirrors} // an index lacks what its list lacks
-	w.mu.Lock()
-	isBlocked := slices.ContainsFunc(names, func(name string) bool { return slices.Contains(w.mu.blocked, name) })
-	w.mu.Unlock()
-	if !isBlocked {
+	if !slices.ContainsFunc(names, w.hasDeadLetters) {
 		return Gaps{}, nil
 	}
 
@@ -87,4 +84,11 @@ func (w *Waiter) Gaps(ctx context.Context, model Model, tenant string, positions
 	}
 
 	return gaps, StoreError(ctx, "look for dead letters", err)
+}
+
+// hasDeadLetters reports whether a read model had dead letters when its checkpoints were last read.
+func (w *Waiter) hasDeadLetters(model string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Contains(w.mu.blocked, model)
 }

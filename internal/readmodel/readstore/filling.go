@@ -41,13 +41,8 @@ func isFilling(model Model, filled []string) bool {
 
 // setFilledLocked also notifies the watchers of the read models whose state has changed. The caller must hold w.mu.
 func (w *Waiter) setFilledLocked(filled []string) {
-	w.mu.watches = slices.DeleteFunc(w.mu.watches, func(entry watch) bool {
-		hasChanged := slices.Contains(w.mu.filled, entry.model.Name) != slices.Contains(filled, entry.model.Name)
-		if hasChanged {
-			close(entry.moved)
-		}
-
-		return hasChanged
+	w.closeWatches(func(model Model) bool {
+		return slices.Contains(w.mu.filled, model.Name) != slices.Contains(filled, model.Name)
 	})
 	w.mu.filled = filled
 }

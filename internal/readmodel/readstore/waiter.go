@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"slices"
 	"sync"
@@ -38,9 +39,15 @@ type Model struct {
 	IsIndex bool
 	// Mirrors is the list of a built-in search index. Live queries watch that list instead of the index.
 	Mirrors string
+	// Joins are the other read models of a custom query. Of the Waiter's methods, only Watch includes them.
+	Joins []Model
 }
 
-func (m Model) reads(aggregate string) bool {
+// WithJoins returns the read model, followed by its Joins.
+func (m Model) WithJoins() iter.Seq[Model] { return slices.Values(append([]Model{m}, m.Joins...)) }
+
+// Reads reports whether the projection reads the events of an aggregate type, which is named as in positions.
+func (m Model) Reads(aggregate string) bool {
 	return len(m.Aggregates) == 0 || slices.Contains(m.Aggregates, aggregate)
 }
 
@@ -414,7 +421,7 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 // positions of aggregate types that the model does not read.
 func Covers(reached []event.Position, model Model, required []event.Position) bool {
 	for _, want := range required {
-		if want.IsZero() || !model.reads(want.Aggregate) {
+		if want.IsZero() || !model.Reads(want.Aggregate) {
 			continue
 		}
 
@@ -433,7 +440,7 @@ func Covers(reached []event.Position, model Model, required []event.Position) bo
 func appliedPositions(known []event.Position, model Model) []event.Position {
 	applied := make([]event.Position, 0, len(known))
 	for _, p := range known {
-		if p.Offset >= 0 && model.reads(p.Aggregate) {
+		if p.Offset >= 0 && model.Reads(p.Aggregate) {
 			applied = append(applied, p)
 		}
 	}
@@ -453,12 +460,6 @@ func (w *Waiter) Of(m Model) Tracker { return Tracker{waiter: w, model: m} }
 // Wait is Waiter.Wait for the read model.
 func (t Tracker) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
 	return t.waiter.Wait(ctx, t.model, after)
-}
-
-// HasReached reports whether Wait would return at once.
-func (t Tracker) HasReached(after []event.Position) bool {
-	known, _, _ := t.waiter.state()
-	return known != nil && Covers(known[t.model.Name], t.model, after)
 }
 
 // Applied returns the result of Wait for no positions, or false if that call would have to wait.

@@ -19,9 +19,7 @@ type watch struct {
 func (w *Waiter) Watch(model Model) (at []event.Position, moved <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	i := slices.IndexFunc(w.mu.watches, func(entry watch) bool {
-		return entry.model.Name == model.Name && slices.Equal(entry.model.Aggregates, model.Aggregates)
-	})
+	i := slices.IndexFunc(w.mu.watches, func(entry watch) bool { return isSameWatch(entry.model, model) })
 	if i < 0 {
 		i = len(w.mu.watches)
 		w.mu.watches = append(w.mu.watches, watch{model, make(chan struct{})})
@@ -29,6 +27,23 @@ func (w *Waiter) Watch(model Model) (at []event.Position, moved <-chan struct{})
 	}
 
 	return appliedPositions(w.mu.checkpoints[model.Name], model), w.mu.watches[i].moved
+}
+
+func isSameWatch(a, b Model) bool {
+	return a.Name == b.Name && slices.Equal(a.Aggregates, b.Aggregates) &&
+		slices.EqualFunc(a.Joins, b.Joins, isSameWatch)
+}
+
+// closeWatches ends the watches of which a read model has changed. The caller must hold w.mu.
+func (w *Waiter) closeWatches(hasChanged func(Model) bool) {
+	w.mu.watches = slices.DeleteFunc(w.mu.watches, func(entry watch) bool {
+		isDue := hasChanged(entry.model) || slices.ContainsFunc(entry.model.Joins, hasChanged)
+		if isDue {
+			close(entry.moved)
+		}
+
+		return isDue
+	})
 }
 
 func (w *Waiter) hasWatchers() bool {
@@ -40,14 +55,8 @@ func (w *Waiter) hasWatchers() bool {
 // notify closes the channels of the read models whose positions have changed. The caller holds the lock, and has not
 // stored the latest checkpoints yet.
 func (w *Waiter) notify(latest checkpoints) {
-	w.mu.watches = slices.DeleteFunc(w.mu.watches, func(entry watch) bool {
-		before := appliedPositions(w.mu.checkpoints[entry.model.Name], entry.model)
-		after := appliedPositions(latest[entry.model.Name], entry.model)
-		moved := !slices.Equal(before, after)
-		if moved {
-			close(entry.moved)
-		}
-
-		return moved
+	w.closeWatches(func(model Model) bool {
+		before := appliedPositions(w.mu.checkpoints[model.Name], model)
+		return !slices.Equal(before, appliedPositions(latest[model.Name], model))
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 	"github.com/cqrsflow/cqrsflow/query"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
@@ -101,7 +102,7 @@ func NoSales() queryserver.CustomQuery {
 		Operation: queryserver.OperationOf(sales.ByDay),
 		Reads:     SalesModel,
 		Action:    "daily_sales.read",
-		Handle: func(context.Context, *query.Request) (any, error) {
+		Handle: func(context.Context, sqlviews.Caller, *query.Request) (any, error) {
 			return sales.Days{Items: []sales.Day{}}, nil
 		},
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/query"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
@@ -77,7 +78,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		t.Fatal(err)
 	}
 
-	call := func(path string, relations map[string]string) queryserver.CustomQuery {
+	call := func(path string, relations ...string) queryserver.CustomQuery {
 		o := queryserver.OperationOf(query.Spec[[]string]{
 			Path:      path,
 			Model:     "busy",
@@ -88,7 +89,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 			Operation: o,
 			Action:    "busy.read",
 			Reads:     readstore.Model{Name: "busy"},
-			Handle: func(_ context.Context, r *query.Request) (any, error) {
+			Handle: func(_ context.Context, caller sqlviews.Caller, r *query.Request) (any, error) {
 				switch r.Path["who"] {
 				case "nobody":
 					return nil, fmt.Errorf("who: %w", event.ErrNotFound)
@@ -98,7 +99,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 					return nil, errors.New("secret")
 				}
 
-				return []string{r.Path["who"], r.Scope, r.Principal.ID, r.Params.Get("why")}, nil
+				return []string{r.Path["who"], caller.Models[0].Scope.String(), r.Principal.ID, r.Params.Get("why")}, nil
 			},
 		}
 	}
@@ -107,7 +108,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		c.Aggregates = append(c.Aggregates, typ)
 		c.Lists = []queryserver.List{l}
 		c.CustomQueries = []queryserver.CustomQuery{
-			call("/v1/busy/{who}", map[string]string{"owner": "who = $user"}), call("/v1/busy", nil),
+			call("/v1/busy/{who}", "owner"), call("/v1/busy"),
 		}
 		c.Progress["trials"], c.Progress["busy"] = &ReadModel{}, &ReadModel{}
 		c.Models = []readstore.Model{trials.model, {Name: "busy"}}

@@ -13,25 +13,34 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/apitest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/query"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// newLiveWithJoins serves /v1/count/{view}, a query of the daily sales that counts the rows of any view. It responds
-// with 404 if there are none. beforeCount may be nil.
-func newLiveWithJoins(t *testing.T, beforeCount func()) *live {
-	count := queryserver.OperationOf(query.Spec[int]{
-		Path: "/v1/count/{view}", Model: apitest.SalesModel.Name,
-		Handle: func(ctx context.Context, r *query.Request) (n int, err error) {
-			if beforeCount != nil {
-				beforeCount()
-			}
+// newLiveWithJoins serves /v1/count/VIEW, queries of the daily sales that count the rows of a view, and declare its
+// read model. They respond with 404 if there are no rows.
+func newLiveWithJoins(t *testing.T) *live {
+	return newLiveWith(t, func(cfg *queryserver.Config) {
+		cfg.Queries = []queryserver.Query{
+			countOf("daily_sales"),
+			countOf("orders", readstore.Model{Name: "orders", Aggregates: []string{"order"}}),
+			countOf("history_events", readstore.HistoryModel),
+		}
+	})
+}
 
-			err = r.Tx.QueryRow(ctx, `SELECT count(*) FROM `+r.Path["view"]).Scan(&n)
+func countOf(view string, joins ...readstore.Model) queryserver.Query {
+	count := queryserver.Query{Reads: apitest.SalesModel, Action: "daily_sales.read"}
+	count.Operation = queryserver.OperationOf(query.Spec[int]{
+		Path: "/v1/count/" + view, Model: apitest.SalesModel.Name,
+		Handle: func(ctx context.Context, r *query.Request) (n int, err error) {
+			err = r.Tx.QueryRow(ctx, `SELECT count(*) FROM `+view).Scan(&n)
 			if err == nil && n == 0 {
 				return 0, event.ErrNotFound
 			}
@@ -39,10 +48,9 @@ func newLiveWithJoins(t *testing.T, beforeCount func()) *live {
 			return n, err
 		},
 	})
-	count.Views = map[string]queryserver.View{"orders": {Model: "orders"}, "history_events": {Model: "history"}}
-	return newLiveWith(t, func(cfg *queryserver.Config) {
-		cfg.Queries = []queryserver.Query{{Operation: count, Reads: apitest.SalesModel, Action: "daily_sales.read"}}
-	})
+	count.Reads.Joins = joins
+	count.JoinActions = map[string][]string{"orders": {"orders.read"}, "history": {"orders.history"}}
+	return count
 }
 
 var oneLineOrder = &orderv1.PlaceOrder{Customer: "ada", Lines: []*orderv1.Line{
@@ -50,7 +58,7 @@ var oneLineOrder = &orderv1.PlaceOrder{Customer: "ada", Lines: []*orderv1.Line{
 }}
 
 func TestAQueryCannotJoinAReadModelThatIsBeingFilled(t *testing.T) {
-	l := newLiveWithJoins(t, nil)
+	l := newLiveWithJoins(t)
 	for model, view := range map[string]string{"orders": "orders", "history": "history_events"} {
 		l.side.Reset(model)
 		path := "/v1/count/" + view
@@ -63,21 +71,14 @@ func TestAQueryCannotJoinAReadModelThatIsBeingFilled(t *testing.T) {
 }
 
 func TestAQueryWaitsForItsWriteInTheReadModelsThatItJoins(t *testing.T) {
-	calls := make(chan func(), 1)
-	l := newLiveWithJoins(t, func() {
-		select {
-		case call := <-calls:
-			call()
-		default:
-		}
-	})
+	l := newLiveWithJoins(t)
 	events, outcome := l.side.Decide("order", "o-1", oneLineOrder, time.Now(), time.Now())
 	position := outcome.Position.String()
 	l.side.Apply("daily_sales", events...)
 	l.get("/v1/count/daily_sales", "Cqrs-After", position).Want(404)
 	l.get("/v1/count/orders", "Cqrs-After", position, "Prefer", "wait=0").Want(503)
 
-	calls <- func() { l.side.Apply("orders", events...) } // after the first run has taken its snapshot
+	l.side.Apply("orders", events...)
 	assert.JSONEq(t, "1", l.get("/v1/count/orders", "Cqrs-After", position).Want(200).Body)
 
 	l.side.Apply("history", events...)
@@ -87,6 +88,22 @@ func TestAQueryWaitsForItsWriteInTheReadModelsThatItJoins(t *testing.T) {
 	})
 	l.get("/v1/count/history_events", "Cqrs-After", position).Want(503)
 	l.get("/v1/count/orders", "Cqrs-After", position).Want(200)
+}
+
+func TestALiveQueryRunsAgainWhenAReadModelThatItJoinsChanges(t *testing.T) {
+	l := newLiveWithJoins(t)
+	l.side.Command("order", "o-1", oneLineOrder, time.Now())
+	stream := livetest.Open(t, 200, l.url+"/v1/count/orders")
+
+	// The first changes could also be found by the run that follows the start of the stream.
+	began := time.Now()
+	for _, count := range []string{"2", "3", "4"} {
+		events, _ := l.side.Decide("order", "o-"+count, oneLineOrder, time.Now(), time.Now())
+		l.side.Apply("orders", events...)
+		stream.Until(t, count)
+	}
+
+	assert.Less(t, time.Since(began), reads.LiveRefresh/2, "the changes must not wait for the periodic run")
 }
 
 // A command without events, such as a rejected one, has the position of another stream's command.

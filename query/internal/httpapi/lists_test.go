@@ -127,10 +127,10 @@ func TestOwnQueries(t *testing.T) {
 		status    int
 		want      string
 	}{
-		{"root/admin", "/v1/busy/ada?why=so", 200, `["ada","true","root","so"]`},
-		{"ada/customer", "/v1/busy/ada", 200, `["ada","((who = current_setting('cqrsflow.user')))","ada",""]`},
+		{"root/admin", "/v1/busy/ada?why=so", 200, `["ada","all","root","so"]`},
+		{"ada/customer", "/v1/busy/ada", 200, `["ada","owner","ada",""]`},
 		{"ada/customer", "/v1/busy", 403, ""}, // it would show rows of others
-		{"ada/auditor", "/v1/busy", 200, `["","true","ada",""]`},
+		{"ada/auditor", "/v1/busy", 200, `["","all","ada",""]`},
 		{"ada/clerk", "/v1/busy/ada", 403, ""},
 		{"root/admin", "/v1/busy/nobody", 404, ""},
 		{"root/admin", "/v1/busy/wrong", 400, "there is no such way of asking"},

@@ -168,6 +168,7 @@ func (q *liveQuery) rerun(ctx context.Context) (result *api.ResponseBuffer, move
 	positions, moved := q.handler.service.Watch(readstore.Model{
 		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
 		Aggregates: q.model.Aggregates,
+		Joins:      q.model.Joins,
 	})
 	if q.model.IsIndex {
 		// A search index shows changes only after a refresh, and a query with Cqrs-After causes that refresh.

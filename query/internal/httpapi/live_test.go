@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/apitest"
 	"github.com/cqrsflow/cqrsflow/query"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
@@ -79,7 +80,7 @@ func (m *counter) watch(readstore.Model) ([]event.Position, <-chan struct{}) {
 	return nil, m.moved
 }
 
-func (m *counter) read(context.Context, *query.Request) (any, error) {
+func (m *counter) read(context.Context, sqlviews.Caller, *query.Request) (any, error) {
 	m.mu.Lock()
 	value := m.value
 	m.runs++

@@ -11,23 +11,30 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/access"
-	"github.com/cqrsflow/cqrsflow/internal/access/policy"
-	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // CustomQuery is a query that the application defines. Its path may contain variables in braces.
 type CustomQuery struct {
+	Query
+	// Handle runs the Operation for a caller.
+	Handle func(ctx context.Context, caller sqlviews.Caller, r *query.Request) (any, error)
+}
+
+// Query is a custom query with its read models.
+type Query struct {
 	Operation
-	// Reads is the read model that the query reads.
+	// Reads is the read model that the query reads, with those that it joins.
 	Reads readstore.Model
 	// Action is the name of the query in policies, such as "open_tickets.read".
 	Action string
-	// Handle sets the request's Tx and runs the Operation.
-	Handle func(ctx context.Context, r *query.Request) (any, error)
+	// JoinActions contains the actions that policies must permit for each joined read model, by its name.
+	JoinActions map[string][]string
+	// Views describes the views of the read models, by the name of the read model.
+	Views map[string]sqlviews.Views
 }
 
 // FindCustomQuery returns the custom query with a path, or event.ErrConfig if there is none.
@@ -64,9 +71,9 @@ func (q CustomQuery) SplitArguments(values map[string]string) (reads.Arguments, 
 // RunCustomQuery runs a custom query. Permissions, positions and quotas apply as for every other query.
 func (s *Service) RunCustomQuery(
 	ctx context.Context, req reads.Request, custom CustomQuery, args reads.Arguments,
-) (any, error) {
+) (_ any, err error) {
 	input := &query.Request{
-		Path:      args.Path,
+		Path:      maps.Clone(args.Path),
 		Params:    url.Values{},
 		Principal: s.cfg.Guard.CallerFor(ctx, custom.Action),
 		Tenant:    principal.Tenant(ctx),
@@ -85,61 +92,33 @@ func (s *Service) RunCustomQuery(
 		input.Params.Set(name, args.Params[name])
 	}
 
-	scope, err := s.authorizeCustomQuery(ctx, req.Origin, custom, input)
+	caller, err := s.authorizeCustomQuery(ctx, req.Origin, custom.Query)
 	if err != nil {
 		return nil, err
 	}
 
-	var awaited []string
-	for {
-		response, late, err := s.runCustomQueryOnce(ctx, req, custom, *input, scope, awaited)
-		if late == "" || err != nil {
-			return response, err
-		}
-
-		if _, err := s.waitForPositions(ctx, req, readstore.Model{Name: late}); err != nil {
-			return nil, readstore.Explain(err)
-		}
-
-		awaited = append(awaited, late)
-	}
-}
-
-// runCustomQueryOnce calls the handler. If that has joined a read model that was neither ready nor awaited, the result
-// is only the name of that read model.
-func (s *Service) runCustomQueryOnce(
-	ctx context.Context, req reads.Request, custom CustomQuery, input query.Request, scope policy.Scope,
-	awaited []string,
-) (response any, late string, err error) {
 	ctx, read, err := s.BeginRead(ctx, req, custom.Reads)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	defer read.End(&err)
 
-	if err := s.checkRowsCurrent(ctx, req, custom.Reads.Name, scope); err != nil {
-		return nil, "", err
+	for model := range custom.Reads.WithJoins() {
+		permitted, _ := caller.Model(model.Name)
+		if err := s.checkRowsCurrent(ctx, req, model, permitted.Scope); err != nil {
+			return nil, err
+		}
+		if err := s.reportGaps(ctx, req, model); err != nil {
+			return nil, err
+		}
 	}
 
-	if err := s.reportGaps(ctx, req, custom.Reads); err != nil {
-		return nil, "", err
+	response, err := custom.Handle(ctx, caller, input)
+	if refusal, isRefused := sqlviews.RefusalIn(err); isRefused {
+		return nil, s.explainRefusal(ctx, req.Origin, custom.Query, caller, refusal)
 	}
 
-	// The handler may change its request.
-	input.Path = maps.Clone(input.Path)
-	input.Params = maps.Clone(input.Params)
-	ready := append(s.readyModels(req, custom), awaited...)
-	response, err = custom.Handle(ctx, &input)
-	joined := joinedBy(&input)
-	if i := slices.IndexFunc(joined, func(name string) bool { return !slices.Contains(ready, name) }); i >= 0 {
-		return nil, joined[i], nil
-	}
-
-	if err := s.confirmJoins(ctx, req, joined); err != nil {
-		return nil, "", err
-	}
-
-	return response, "", err
+	return response, err
 }
 
 // checkParam verifies that the query declares the parameter, and that the value is valid.
@@ -154,29 +133,4 @@ func (q CustomQuery) checkParam(name, value string) error {
 	}
 
 	return reads.CheckText(value)
-}
-
-// authorizeCustomQuery checks the caller's tenant and permission. It restricts the input to the rows that the caller
-// may see, and returns the scope of these rows.
-func (s *Service) authorizeCustomQuery(
-	ctx context.Context, origin access.Origin, custom CustomQuery, input *query.Request,
-) (policy.Scope, error) {
-	if custom.Reads.Tenanted {
-		if _, err := aggregates.TenantOf(ctx, "the rows of "+custom.Reads.Name); err != nil {
-			return policy.Scope{}, err
-		}
-	}
-
-	permitted, err := s.cfg.Guard.RequireScopeOfQuery(ctx, origin, custom.Action, custom.Public)
-	if err != nil {
-		return policy.Scope{}, err
-	}
-
-	scope := custom.Restrict(input, permitted)
-	if scope.IsNone() {
-		reason := fmt.Sprintf("the caller may see only some rows (%s), and the query lacks these Relations", permitted)
-		return policy.Scope{}, s.cfg.Guard.DenyRead(ctx, origin, custom.Action, reason)
-	}
-
-	return scope, nil
 }

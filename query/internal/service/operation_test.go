@@ -8,6 +8,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
 )
@@ -17,6 +19,7 @@ import (
 func TestMissingTableOrColumn(t *testing.T) {
 	pool := enginetest.New(t).Pool()
 	current := enginetest.List(t, "order").SchemaVersion()
+	caller := sqlviews.Caller{Models: []sqlviews.Model{{Name: "orders", Scope: policy.All()}}}
 	for missing, statement := range map[string]string{
 		"column": "SELECT tomorrow FROM orders",
 		"table":  "SELECT count(*) FROM states",
@@ -30,7 +33,7 @@ func TestMissingTableOrColumn(t *testing.T) {
 				},
 			})
 			o.SchemaVersions = schemaVersions
-			_, err := o.Run(t.Context(), pool, &query.Request{})
+			_, err := o.Run(t.Context(), pool, caller, &query.Request{})
 			return err
 		}
 
@@ -46,7 +49,7 @@ func TestMissingTableOrColumn(t *testing.T) {
 		t.Run(missing+" in the current version", func(t *testing.T) {
 			err := run("orders", map[string]int{"orders": current})
 			assert.NotErrorIs(t, err, event.ErrUnavailable)
-			assert.ErrorContains(t, err, "the field Views of the projection orders")
+			assert.ErrorContains(t, err, "the field SQLViews of the projection orders")
 		})
 	}
 }
@@ -59,9 +62,11 @@ func TestTheQueryOfATenantCannotReadAllTenants(t *testing.T) {
 		},
 	})
 
-	_, err := count.Run(t.Context(), pool, &query.Request{Scope: "true"})
+	caller := sqlviews.Caller{Models: []sqlviews.Model{{Name: "history", Scope: policy.All()}}}
+	_, err := count.Run(t.Context(), pool, caller, &query.Request{})
 	assert.NoError(t, err)
 
-	_, err = count.Run(t.Context(), pool, &query.Request{Scope: "true", Tenant: "acme"})
+	caller.Tenant = "acme"
+	_, err = count.Run(t.Context(), pool, caller, &query.Request{Tenant: "acme"})
 	assert.ErrorContains(t, err, "the rows of all tenants")
 }

@@ -3,10 +3,8 @@ package service
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // Permitted returns the commands, lists and custom queries that the caller can use. It reads no data, and writes
@@ -32,9 +30,8 @@ func (s *Service) Permitted(ctx context.Context) reads.Permitted {
 	}
 
 	for _, custom := range s.cfg.CustomQueries {
-		input := &query.Request{Principal: guard.CallerFor(ctx, custom.Action), Tenant: principal.Tenant(ctx)}
 		scope := guard.ScopeOfQuery(ctx, custom.Action, custom.Public)
-		if !guard.LacksTenant(ctx, custom.Action) && !scope.IsNone() && !custom.Restrict(input, scope).IsNone() {
+		if !guard.LacksTenant(ctx, custom.Action) && !custom.narrow(scope).IsNone() {
 			permitted.Queries = append(permitted.Queries, custom.Path)
 		}
 	}

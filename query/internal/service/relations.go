@@ -7,8 +7,10 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/access"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
@@ -93,6 +95,24 @@ func (s *Service) checkInScope(ctx context.Context, stream reads.Stream, scope p
 	return err
 }
 
+// CanSeeHistory reports whether the caller may see the events and earlier states of a stream.
+func (s *Service) CanSeeHistory(ctx context.Context, stream reads.Stream) (bool, error) {
+	if isDeleted, err := s.isDeleted(ctx, stream); err != nil || isDeleted {
+		return false, err
+	}
+
+	return s.isInScope(ctx, stream, s.cfg.Guard.ScopeOf(ctx, stream.Type, access.ReadHistory), 0)
+}
+
+// isDeleted reports whether a stream has been deleted. It needs no query for an aggregate type that is not deletable.
+func (s *Service) isDeleted(ctx context.Context, stream reads.Stream) (bool, error) {
+	if !stream.Type.Deletable || s.cfg.History == nil {
+		return false, nil
+	}
+
+	return s.cfg.History.IsDeleted(ctx, stream.Type.Name, stream.ID)
+}
+
 // listCurrent returns a page of a list. If a stale row is in the filter's scope although its stream no longer is, the
 // page, the total and the facets leave the row out.
 func (s *Service) listCurrent(
@@ -119,12 +139,18 @@ func (s *Service) listCurrent(
 	return list.States.List(ctx, filter)
 }
 
-// checkRowsCurrent fails if a custom query of a list could return a stale row whose stream is no longer in the scope.
-// The query has its own SQL, so the row cannot be left out. For other read models, checkRowsCurrent does nothing.
-func (s *Service) checkRowsCurrent(ctx context.Context, req reads.Request, model string, scope policy.Scope) error {
-	i := slices.IndexFunc(s.cfg.Lists, func(list List) bool { return list.Name() == model })
-	if i < 0 || scope.IsAll() {
+// checkRowsCurrent fails if a custom query could return a stale row whose stream is no longer in the scope. The query
+// has its own SQL, so the row cannot be left out.
+func (s *Service) checkRowsCurrent(
+	ctx context.Context, req reads.Request, model readstore.Model, scope policy.Scope,
+) error {
+	if !scope.IsPartial() {
 		return nil
+	}
+
+	i := slices.IndexFunc(s.cfg.Lists, func(list List) bool { return list.Name() == model.Name })
+	if i < 0 {
+		return s.checkProjectionCurrent(ctx, model, scope)
 	}
 
 	list := s.cfg.Lists[i]
@@ -139,7 +165,35 @@ func (s *Service) checkRowsCurrent(ctx context.Context, req reads.Request, model
 	}
 	if len(left) > 0 {
 		return fmt.Errorf("%w: the relations in the list %s are out of date until it is rebuilt, or its dead letters "+
-			"are retried", event.ErrUnavailable, model)
+			"are retried", event.ErrUnavailable, model.Name)
+	}
+
+	return nil
+}
+
+// checkProjectionCurrent is checkRowsCurrent for a projection. Its rows do not name their streams, so it fails if a
+// dead letter of any stream may have taken rows out of the scope.
+func (s *Service) checkProjectionCurrent(ctx context.Context, model readstore.Model, scope policy.Scope) error {
+	if s.cfg.MissedChanges == nil {
+		return nil
+	}
+
+	changes, err := s.cfg.MissedChanges(ctx, model)
+	if err != nil || len(changes) == 0 {
+		return err
+	}
+
+	// If no aggregate declares a relation, only the projection's handlers know which events change it.
+	isUndeclared := func(relation string) bool {
+		return !slices.ContainsFunc(s.cfg.Aggregates, func(typ *aggregates.Type) bool {
+			_, isDeclared := typ.Relation(relation)
+			return isDeclared && model.Reads(typ.Log())
+		})
+	}
+	mayShrink := func(change readstore.MissedChange) bool { return change.MayShrink(scope) }
+	if slices.ContainsFunc(scope.Relations(), isUndeclared) || slices.ContainsFunc(changes, mayShrink) {
+		return fmt.Errorf("%w: the relations in the projection %s may be out of date until its dead letters are "+
+			"retried", event.ErrUnavailable, model.Name)
 	}
 
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -23,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
@@ -190,10 +192,10 @@ func (f *fixture) readEvents(id event.StreamID) error {
 	return err
 }
 
-// runQuery runs a custom query that selects the IDs with Request.Scope.
+// runQuery runs a custom query that selects the IDs of all rows that it sees.
 func (f *fixture) runQuery(spec query.Spec[string]) (any, error) {
 	spec.Handle = func(ctx context.Context, r *query.Request) (string, error) {
-		rows, _ := r.Tx.Query(ctx, `SELECT id FROM lab_tests WHERE `+r.Scope+` ORDER BY id`)
+		rows, _ := r.Tx.Query(ctx, `SELECT id FROM lab_tests ORDER BY id`)
 		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		return strings.Join(ids, " "), err
 	}
@@ -202,18 +204,20 @@ func (f *fixture) runQuery(spec query.Spec[string]) (any, error) {
 }
 
 func (f *fixture) runSpec(spec query.Spec[string]) (any, error) {
+	model := enginetest.ListProjection(f.list.List).Model
 	custom := service.CustomQuery{
 		Operation: service.OperationOf(spec),
 		Reads:     f.list.States.Model(),
 		Action:    "lab-tests.read",
+		Views:     map[string]sqlviews.Views{model.Name(): readmodel.ViewsOf(model)},
 	}
-	custom.Handle = func(ctx context.Context, r *query.Request) (any, error) {
-		return custom.Run(ctx, f.side.Store.Pool(), r)
+	custom.Handle = func(ctx context.Context, caller sqlviews.Caller, r *query.Request) (any, error) {
+		return custom.Run(ctx, f.side.Store.Pool(), caller, r)
 	}
 	return f.RunCustomQuery(f.ada, reads.Request{}, custom, reads.Arguments{})
 }
 
-var bothRelations = map[string]string{"owner": "owner = $user", "testers": "testers @> ARRAY[$user]"}
+var bothRelations = []string{"owner", "testers"}
 
 func TestEachActionHasItsOwnRelations(t *testing.T) {
 	t.Parallel()
@@ -260,8 +264,8 @@ func TestCustomQueriesGetOnlyTheRowsOfTheirRelations(t *testing.T) {
 	const denied = "denied"
 	specs := map[string]query.Spec[string]{
 		"both":    {Relations: bothRelations},
-		"testers": {Relations: map[string]string{"testers": bothRelations["testers"]}},
-		"owned":   {Relations: map[string]string{"owner": bothRelations["owner"]}},
+		"testers": {Relations: []string{"testers"}},
+		"owned":   {Relations: []string{"owner"}},
 		"none":    {},
 	}
 	const onlyTestersRead = `@id("a") permit (principal, action, resource) when { principal in resource.testers };`
@@ -297,74 +301,70 @@ func TestCustomQueriesGetOnlyTheRowsOfTheirRelations(t *testing.T) {
 	}
 }
 
-func TestACustomQueryThatIgnoresItsScopeFails(t *testing.T) {
+func TestEachWayToRunAStatementIsRestricted(t *testing.T) {
 	t.Parallel()
-	const unrestricted = `SELECT max(id) FROM lab_tests`
 	f := newFixture(t, ownersAndTestersRead)
-	for name, c := range map[string]struct {
-		read func(ctx context.Context, r *query.Request, id *string) error
-		want any // nil if the query must fail
-	}{
-		"Query": {read: func(ctx context.Context, r *query.Request, id *string) (err error) {
-			rows, _ := r.Tx.Query(ctx, unrestricted)
+	for name, read := range map[string]func(ctx context.Context, tx pgx.Tx, sql string, id *string) error{
+		"Query": func(ctx context.Context, tx pgx.Tx, sql string, id *string) (err error) {
+			rows, _ := tx.Query(ctx, sql)
 			*id, err = pgx.CollectOneRow(rows, pgx.RowTo[string])
 			return err
-		}},
-		"QueryRow": {read: func(ctx context.Context, r *query.Request, id *string) error {
-			return r.Tx.QueryRow(ctx, unrestricted).Scan(id)
-		}},
-		"SendBatch": {read: func(ctx context.Context, r *query.Request, id *string) error {
-			var batch pgx.Batch
-			batch.Queue(unrestricted).QueryRow(func(row pgx.Row) error { return row.Scan(id) })
-			return r.Tx.SendBatch(ctx, &batch).Close()
-		}},
-		"a second statement": {read: func(ctx context.Context, r *query.Request, id *string) error {
-			return errors.Join(r.Tx.QueryRow(ctx, unrestricted+` WHERE `+r.Scope).Scan(id),
-				r.Tx.QueryRow(ctx, unrestricted).Scan(id))
-		}},
-		"Begin": {read: func(ctx context.Context, r *query.Request, id *string) error {
-			return pgx.BeginFunc(ctx, r.Tx, func(tx pgx.Tx) error { return tx.QueryRow(ctx, unrestricted).Scan(id) })
-		}},
-		"Exec": {read: func(ctx context.Context, r *query.Request, _ *string) error {
-			_, err := r.Tx.Exec(ctx, unrestricted)
-			return err
-		}},
-		"Prepare": {read: func(ctx context.Context, r *query.Request, _ *string) error {
-			_, err := r.Tx.Prepare(ctx, "last", unrestricted)
-			return err
-		}},
-		"Conn": {read: func(ctx context.Context, r *query.Request, id *string) error {
-			return r.Tx.Conn().QueryRow(ctx, unrestricted).Scan(id)
-		}},
-		"an error that quotes a row": {read: func(ctx context.Context, r *query.Request, id *string) error {
-			err := r.Tx.QueryRow(ctx, unrestricted).Scan(id)
-			return errors.Join(err, fmt.Errorf("%w: the last ID is %s", event.ErrInvalid, *id))
-		}},
-		"a statement without a table needs no scope": {
-			read: func(ctx context.Context, r *query.Request, id *string) error {
-				return errors.Join(r.Tx.QueryRow(ctx, unrestricted+` WHERE `+r.Scope).Scan(id),
-					r.Tx.QueryRow(ctx, `SELECT 1`).Scan(nil))
-			},
-			want: "c",
 		},
-		"no statement needs no scope": {
-			read: func(context.Context, *query.Request, *string) error { return nil },
-			want: "",
+		"QueryRow": func(ctx context.Context, tx pgx.Tx, sql string, id *string) error {
+			return tx.QueryRow(ctx, sql).Scan(id)
+		},
+		"SendBatch": func(ctx context.Context, tx pgx.Tx, sql string, id *string) error {
+			var batch pgx.Batch
+			batch.Queue(sql).QueryRow(func(row pgx.Row) error { return row.Scan(id) })
+			return tx.SendBatch(ctx, &batch).Close()
+		},
+		"Begin": func(ctx context.Context, tx pgx.Tx, sql string, id *string) error {
+			return pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return tx.QueryRow(ctx, sql).Scan(id) })
+		},
+		"Exec": func(ctx context.Context, tx pgx.Tx, sql string, id *string) error {
+			_, err := tx.Exec(ctx, "DECLARE last CURSOR FOR "+sql)
+			return errors.Join(err, tx.QueryRow(ctx, "FETCH last").Scan(id))
+		},
+		"Prepare": func(ctx context.Context, tx pgx.Tx, sql string, id *string) error {
+			name := fmt.Sprint("statement", len(sql))
+			_, err := tx.Prepare(ctx, name, sql)
+			return errors.Join(err, tx.QueryRow(ctx, name).Scan(id))
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			got, err := f.runSpec(query.Spec[string]{
+		run := func(from string) (any, error) {
+			return f.runSpec(query.Spec[string]{
 				Relations: bothRelations,
 				Handle: func(ctx context.Context, r *query.Request) (id string, err error) {
-					err = c.read(ctx, r, &id)
+					if err = read(ctx, r.Tx, "SELECT max(id) FROM "+from, &id); id == "d" {
+						err = fmt.Errorf("%w: the last ID is %s", event.ErrInvalid, id)
+					}
+
 					return id, err
 				},
 			})
-			if got != c.want || (got == nil && !strings.Contains(fmt.Sprint(err), "only some rows")) {
-				t.Errorf("got %v, %v; want %v, and an error about the caller's rows for nil", got, err, c.want)
-			}
+		}
+
+		t.Run(name, func(t *testing.T) {
+			got, err := run("lab_tests")
+			require.NoError(t, err)
+			assert.Equal(t, "c", got)
+
+			_, err = run("cqrsflow_views.lab_tests")
+			assert.ErrorContains(t, err, "name it without its schema")
+
+			_, err = run("cqrsflow_lab_tests_v1.states")
+			assert.ErrorContains(t, err, "names the schema cqrsflow_lab_tests_v1")
+			assert.NotContains(t, fmt.Sprint(err), "the last ID", "the handler's error can quote a row")
 		})
 	}
+
+	_, err := f.runSpec(query.Spec[string]{
+		Relations: bothRelations,
+		Handle: func(ctx context.Context, r *query.Request) (id string, err error) {
+			return id, r.Tx.Conn().QueryRow(ctx, `SELECT max(id) FROM cqrsflow_lab_tests_v1.states`).Scan(&id)
+		},
+	})
+	assert.ErrorContains(t, err, "Request.Tx.Conn")
 }
 
 // A list does not apply the events of a stream that it has dead-lettered. During a rebuild, its rows have the relations

@@ -67,6 +67,8 @@ type Config struct {
 	IsRefilling func(context.Context, readstore.Model) bool
 	// Gaps is readstore.Waiter.Gaps. If it is nil, no read model is assumed to have dead letters.
 	Gaps func(context.Context, readstore.Model, string, []event.Position) (readstore.Gaps, error)
+	// MissedChanges is readstore.MissedChanges.Of. If it is nil, no projection is assumed to have dead letters.
+	MissedChanges func(context.Context, readstore.Model) ([]readstore.MissedChange, error)
 	// Connections is the size of the PostgreSQL pool. A caller may use a quarter of the pool, and a tenant at most
 	// half. Zero means no limits.
 	Connections int

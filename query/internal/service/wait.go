@@ -72,20 +72,30 @@ func (r *ActiveRead) End(err *error) {
 	}
 }
 
-// BeginRead waits until a read model is filled and has reached the request's positions, and until the caller is within
-// the quotas. Read with the returned context, and call ActiveRead.End afterwards.
+// BeginRead waits until a read model and its joins are filled and have reached the request's positions, and until the
+// caller is within the quotas. Read with the returned context, and call ActiveRead.End afterwards.
 //
 // BeginRead checks no permissions. Outside of this package, call CheckAllRows first.
 func (s *Service) BeginRead(
 	ctx context.Context, req reads.Request, model readstore.Model,
 ) (context.Context, *ActiveRead, error) {
 	ctx, read, lacking, err := s.begin(ctx, req, model)
+	if err != nil {
+		return nil, nil, err
+	}
 	if len(lacking) > 0 {
 		read.release()
 		return nil, nil, deadLetterError(model.Name)
 	}
 
-	return ctx, read, err
+	for _, joined := range model.Joins {
+		if err := s.CheckApplied(ctx, joined, req.After); err != nil {
+			read.release()
+			return nil, nil, readstore.Explain(err)
+		}
+	}
+
+	return ctx, read, nil
 }
 
 // beginStreamRead is BeginRead for a query of one stream, which the dead letters of other streams do not fail. They can
@@ -130,8 +140,10 @@ func (s *Service) begin(
 	}
 
 	confirm := func() error {
-		if err := s.confirmFilled(ctx, model); err != nil {
-			return err
+		for read := range model.WithJoins() {
+			if err := s.confirmFilled(ctx, read); err != nil {
+				return err
+			}
 		}
 
 		return confirmPositions(ctx)
@@ -143,6 +155,12 @@ func (s *Service) begin(
 func (s *Service) admit(
 	ctx context.Context, req reads.Request, model readstore.Model,
 ) (context.Context, context.CancelFunc, error) {
+	for _, joined := range model.Joins {
+		if _, err := s.waitForPositions(ctx, req, joined); err != nil {
+			return nil, nil, err
+		}
+	}
+
 	reached, err := s.waitForPositions(ctx, req, model)
 	if err != nil {
 		return nil, nil, err

@@ -1,0 +1,128 @@
+package sqlviews_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
+)
+
+func TestStatementsSeeOnlyTheCallersRows(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	statements, err := os.ReadFile("testdata/statements.sql")
+	require.NoError(t, err)
+
+	for sql := range strings.Lines(string(statements)) {
+		want, err := b.readOnly([]string{"a-1"}, []string{"north"}, sql)
+		require.NoError(t, err, sql)
+
+		_, _ = b.read(admin(), sql) // The plan for another caller must not be used again.
+		assert.Equal(t, want, b.mustRead(owner("ada"), sql), sql)
+	}
+}
+
+func TestUsersShareAFilterButNotItsRows(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	for range 10 { // PostgreSQL settles on a plan after five runs.
+		assert.Equal(t, []string{"a-1"}, b.mustRead(owner("ada"), `SELECT id FROM accounts`))
+		assert.Equal(t, []string{"bea-1"}, b.mustRead(owner("bea"), `SELECT id FROM accounts`))
+		assert.Equal(t, []string{"a-1", "bea-1"}, b.mustRead(admin(), `SELECT id FROM accounts`))
+	}
+
+	assert.Equal(t, 1, b.countFilters())
+}
+
+func TestAConditionNeverRunsOnTheRowOfAnotherUser(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+
+	// Without a barrier, PostgreSQL would test this cheap condition before the subquery of the relation.
+	assert.Equal(t, []string{"2000"}, b.mustRead(owner("ada"), `SELECT amount FROM entries WHERE 1 / (amount - 777) = 0`))
+}
+
+func TestEveryOtherWayToAViewFails(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	b.exec(`CREATE VIEW own_view AS TABLE cqrsflow_views.accounts;
+		CREATE FUNCTION bound() RETURNS int RETURN (SELECT max(cents) FROM cqrsflow_views.accounts);
+		CREATE FUNCTION with_path() RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = cqrsflow_views
+			AS 'SELECT max(cents) FROM accounts'`)
+
+	for sql, view := range map[string]string{
+		`SELECT id FROM cqrsflow_views.accounts`:                                     "accounts",
+		`SELECT min(id) FROM cqrsflow_views.accounts`:                                "accounts",
+		`SELECT city FROM branches LEFT JOIN cqrsflow_views.accounts ON code = note`: "accounts",
+		`SELECT 1 WHERE NOT EXISTS (SELECT FROM cqrsflow_views.entries)`:             "entries",
+		`SELECT id FROM accounts UNION ALL SELECT id FROM own_view`:                  "accounts",
+		`SELECT bound()`:     "accounts",
+		`SELECT with_path()`: "accounts",
+		`TABLE totals`:       "totals",
+	} {
+		b.mustRead(admin(), sql)
+
+		_, err := b.read(owner("ada"), sql)
+		refusal, _ := sqlviews.RefusalIn(err)
+		assert.Equal(t, sqlviews.Refusal{Model: "ledger", View: view}, refusal, "%s: %v", sql, err)
+	}
+}
+
+func TestAReadModelWithoutAPermissionIsNotEmpty(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	for name, caller := range map[string]sqlviews.Caller{
+		"undeclared":    callerOf(declare(ledger(), policy.All())),
+		"no permission": callerOf(declare(ledger(), policy.All()), declare(branches(), policy.Scope{})),
+		"nothing":       callerOf(),
+	} {
+		_, err := b.read(caller, `SELECT 1 WHERE NOT EXISTS (SELECT FROM branches)`)
+		refusal, _ := sqlviews.RefusalIn(err)
+		assert.Equal(t, "branches", refusal.Model, "%s: %v", name, err)
+	}
+
+	var count int
+	require.NoError(t, b.db.QueryRow(t.Context(), `SELECT count(*) FROM {views}.accounts`).Scan(&count))
+	assert.Equal(t, 2, count, "outside a custom query, the same connection sees all rows")
+}
+
+func TestATenantCannotReadTheRowsOfAllTenants(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	b.exec(`CREATE VIEW own_view AS TABLE cqrsflow_views.all_accounts`)
+	inTenant := func(caller sqlviews.Caller) sqlviews.Caller {
+		caller.Tenant = "acme"
+		return caller
+	}
+
+	b.mustRead(inTenant(admin()), `SELECT id AS all_day, 'all_accounts' AS all_accounts FROM accounts`)
+	assert.Equal(t, []string{"acme"}, b.mustRead(inTenant(admin()),
+		`WITH all_rows AS (SELECT * FROM branches) SELECT current_setting('cqrsflow.tenant') FROM all_rows`))
+
+	const allTenants, behindViews, otherTenant = "the rows of all tenants", "instead of a view", "changes the tenant"
+	for sql, want := range map[string]string{
+		`SELECT id FROM report`:   allTenants,
+		`SELECT id FROM own_view`: allTenants,
+		`SELECT 1 FROM entries JOIN branches ON true, cqrsflow_views.ALL_ACCOUNTS`:               allTenants,
+		`SELECT 1 WHERE EXISTS (SELECT FROM entries LEFT JOIN "all_accounts" ON note = account)`: allTenants,
+		`WITH a AS (SELECT 1), b AS (TABLE all_accounts) SELECT * FROM a, b`:                     allTenants,
+		`SELECT id FROM CQRSFLOW_LEDGER_V1.account`:                                              behindViews,
+		`SELECT stream FROM "cqrsflow_meta".jobs`:                                                behindViews,
+		`SET LOCAL cqrsflow.tenant = 'other'`:                                                    otherTenant,
+		`RESET cqrsflow.readable`:                                                                otherTenant,
+		`SELECT set_config('cqrsflow.tenant', 'other', true)`:                                    otherTenant,
+	} {
+		_, err := b.read(inTenant(admin()), sql)
+		assert.ErrorContains(t, err, want, sql)
+
+		b.mustRead(admin(), sql)
+	}
+
+	_, err := b.read(inTenant(owner("ada")), `SELECT id FROM report`)
+	assert.ErrorContains(t, err, allTenants, "a filtered view keeps this guard")
+}
