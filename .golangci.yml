@@ -197,7 +197,6 @@ linters:
             - "!${config-path}/variants/**"
             # Tests and benchmarks.
             - "!$test"
-            - "!${config-path}/cmd/cqrsflow-bench/**"
             - "!${config-path}/consumers/enginetest/**"
             - "!${config-path}/consumers/projection/projectiontest/**"
             - "!${config-path}/cqrsflowtest/**"
@@ -208,7 +207,7 @@ linters:
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/server, desc: "rule 4: only the assembly, features and tests start a stage"}
             - {pkg: github.com/cqrsflow/cqrsflow/query/server, desc: "rule 4: only the assembly, features and tests start a stage"}
         4-enginetest:
-          files: ["**/*.go", "!${config-path}/cmd/cqrsflow-bench/**", "!${config-path}/consumers/enginetest/**", "!${config-path}/integration/**",
+          files: ["**/*.go", "!${config-path}/consumers/enginetest/**", "!${config-path}/integration/**",
             "!${config-path}/internal/testkit/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/enginetest, desc: "rule 4: only tests and benchmarks reach into the engines of consumers"}

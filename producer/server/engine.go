@@ -15,12 +15,8 @@ type Processor interface {
 	Status() (partitions []processor.Partition, joined bool, joinErr error)
 }
 
-type (
-	// ProcessorConfig configures a processor.
-	ProcessorConfig = processor.Config
-	// ProcessorHooks observe the work of a processor.
-	ProcessorHooks = processor.Hooks
-)
+// ProcessorConfig configures a processor.
+type ProcessorConfig = processor.Config
 
 // NewProcessor returns a processor without the rest of the role command, for tests and benchmarks.
 func NewProcessor(cfg ProcessorConfig) (Processor, error) {

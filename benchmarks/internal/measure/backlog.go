@@ -55,10 +55,7 @@ func (p *pipeline) measureBacklog(ctx context.Context, kind string) error {
 		return err
 	}
 
-	if _, err := p.db.Exec(ctx, "CHECKPOINT"); err != nil {
-		log.Printf("a checkpoint may fall into the measurement, because none can be requested: %v", err)
-	}
-
+	p.checkpoint(ctx)
 	listIndexes, historyIndexes, err := p.countIndexes(ctx)
 	if err != nil {
 		return err
@@ -97,6 +94,13 @@ func (p *pipeline) measureBacklog(ctx context.Context, kind string) error {
 	log.Printf("%s, %s payments: %.0f commands per second; CPU time in µs: %v; snapshots for another %.1f s",
 		p.program.name, kind, result.Rate, result.CPU, result.SnapshotSeconds)
 	return p.record(result)
+}
+
+// checkpoint makes PostgreSQL write its pending data, so that these writes do not slow a measurement down.
+func (p *pipeline) checkpoint(ctx context.Context) {
+	if _, err := p.db.Exec(ctx, "CHECKPOINT"); err != nil {
+		log.Printf("a checkpoint may fall into the measurement, because none can be requested: %v", err)
+	}
 }
 
 // awaitSnapshots returns how long the snapshots topic goes on growing. During a backlog, cqrsflow gives priority to

@@ -20,8 +20,8 @@ func build(ctx context.Context, cfg Config) error {
 	out := cfg.built("") + "/"
 	module := filepath.Join(cfg.Root, "benchmarks")
 	steps := [][]string{
-		{"go", "build", "-C", cfg.Root, "-o", out, "./cmd/cqrsflow-bench", "./cmd/cqrsflow-bench/orders"},
-		{"go", "build", "-C", module, "-o", out, "./peers/watermill", "./peers/sarama"},
+		{"go", "build", "-C", cfg.Root, "-o", out, "./internal/testkit/benchorders"},
+		{"go", "build", "-C", module, "-o", out, "./peers/..."},
 	}
 	if slices.Contains(cfg.Programs, results.KafkaStreams) {
 		// Otherwise, the libraries of an earlier version would stay on the class path.

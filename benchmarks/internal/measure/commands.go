@@ -104,14 +104,20 @@ func (w workload) commands(series string) iter.Seq[command] {
 	}
 }
 
+func customerID(customer int) string { return "c-" + strconv.Itoa(customer) }
+
+func placeOrder(customer int) *orderv1.PlaceOrder {
+	price := &typev1.Money{Amount: "11.77", Currency: "USD"}
+	lines := []*orderv1.Line{{Sku: "cd-1", Name: "Kind of Blue", Quantity: 2, Price: price}}
+	return &orderv1.PlaceOrder{Customer: customerID(customer), Lines: lines}
+}
+
 // placeBodies contains the message PlaceOrder of each customer. They are encoded in advance, because the publisher
 // shares the cores with the measured program.
 var placeBodies = sync.OnceValue(func() [][]byte {
-	price := &typev1.Money{Amount: "11.77", Currency: "USD"}
-	lines := []*orderv1.Line{{Sku: "cd-1", Name: "Kind of Blue", Quantity: 2, Price: price}}
 	bodies := make([][]byte, customers)
 	for i := range bodies {
-		bodies[i], _ = proto.Marshal(&orderv1.PlaceOrder{Customer: "c-" + strconv.Itoa(i), Lines: lines}) // is valid
+		bodies[i], _ = proto.Marshal(placeOrder(i)) // is valid
 	}
 
 	return bodies

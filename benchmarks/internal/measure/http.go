@@ -1,105 +1,73 @@
 package measure
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"log"
-	"os"
-	"os/exec"
-	"strconv"
-	"syscall"
-	"time"
-
-	"github.com/cqrsflow/cqrsflow/benchmarks/internal/results"
+	"io"
+	"net/http"
 )
 
-// queries measures queries through the gateway, beside a handler that was written by hand.
-func (b *bench) queries(ctx context.Context) error {
-	var report struct {
-		Results []struct {
-			Query, Server string
-			Rate, Ratio   float64
-		}
+// httpClient keeps enough idle connections for all concurrent clients, so that no measurement includes connecting.
+var httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4096}}
+
+// request is a request to a process of the program. It is a POST if it has a body, and otherwise a GET.
+type request struct {
+	process, path string
+	header        http.Header
+	body          []byte
+}
+
+// call sends a request, copies the body of the response to w, and returns its header. It fails if the response has
+// another status than the wanted one.
+func (p *pipeline) call(ctx context.Context, r request, want int, w io.Writer) (http.Header, error) {
+	method := http.MethodGet
+	if r.body != nil {
+		method = http.MethodPost
 	}
-	err := b.runBenchTool(ctx, &report, "queries", "--orders", strconv.Itoa(b.QueryOrders),
-		"--rounds", strconv.Itoa(2*b.Rounds+1), "--turn", (b.Turn / 10).String())
+
+	url := "http://" + p.addresses[r.process] + r.path
+	outgoing, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(r.body))
+	if err != nil {
+		return nil, err
+	}
+
+	outgoing.Header = r.header
+	response, err := httpClient.Do(outgoing)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+
+	if response.StatusCode != want {
+		text, _ := io.ReadAll(response.Body) // only for the message
+		return nil, fmt.Errorf("%s responds to %s %s with %d instead of %d: %s",
+			r.process, method, r.path, response.StatusCode, want, text)
+	}
+
+	_, err = io.Copy(w, response.Body)
+	return response.Header, err
+}
+
+// reserveAddresses chooses the addresses at which processes will serve HTTP.
+func (p *pipeline) reserveAddresses(processes ...string) error {
+	free, err := freeAddresses(len(processes))
 	if err != nil {
 		return err
 	}
 
-	var count int
-	for _, query := range report.Results {
-		if query.Server != "gateway" || query.Ratio == 0 {
-			continue
-		}
-
-		count++
-		figure := results.Figure{Part: results.PartQueries, Case: query.Query, Program: results.Cqrsflow}
-		if err := b.record(results.Result{Figure: figure, Rate: query.Rate, Ratio: query.Ratio}); err != nil {
-			return err
-		}
-	}
-	if count == 0 {
-		return errors.New("cqrsflow-bench has compared no query through the gateway")
+	p.addresses = map[string]string{}
+	for i, name := range processes {
+		p.addresses[name] = free[i]
 	}
 
 	return nil
 }
 
-// table measures HTTP commands under light load, beside a table of events in PostgreSQL.
-func (b *bench) table(ctx context.Context) error {
-	var report struct {
-		Contenders []struct {
-			Name  string
-			Loads []struct {
-				Load  struct{ Rate int }
-				P50Ms float64
-			}
-		}
-	}
-	turn := (b.Turn * 3 / 10).String()
-	err := b.runBenchTool(ctx, &report, "shop",
-		"--contenders", results.Cqrsflow+","+results.Table, "--loads", "1,100/s",
-		"--rounds", strconv.Itoa(b.Rounds), "--turns", "1", "--turn", turn, "--warm-up", turn,
-		"--replication", strconv.Itoa(b.servers.replication))
-	if err != nil {
+// awaitResponse repeats a request until the response has the wanted status.
+func (p *pipeline) awaitResponse(ctx context.Context, r request, want int) error {
+	return awaitServer(ctx, "the process "+r.process, func(ctx context.Context) error {
+		_, err := p.call(ctx, r, want, io.Discard)
 		return err
-	}
-
-	for _, contender := range report.Contenders {
-		for _, measured := range contender.Loads {
-			figure := results.Figure{Part: results.PartTable, Case: "One client", Program: contender.Name}
-			if measured.Load.Rate > 0 {
-				figure.Case = fmt.Sprint(measured.Load.Rate, " commands per second")
-			}
-
-			if err := b.record(results.Result{Figure: figure, Median: measured.P50Ms}); err != nil {
-				return err
-			}
-		}
-	}
-
-	return nil
-}
-
-// runBenchTool runs a subcommand of cqrsflow-bench, and decodes its report.
-func (b *bench) runBenchTool(ctx context.Context, report any, args ...string) error {
-	log.Print("running cqrsflow-bench ", args)
-	cmd := exec.CommandContext(ctx, b.built("cqrsflow-bench"), append(args, "--json")...)
-	cmd.Env = b.servers.environment(b.servers.postgres)
-	cmd.Stderr = os.Stderr
-
-	// The tool cleans up after one interrupt, but not after two. In its own process group, it gets none from Ctrl-C.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = time.Minute
-
-	text, err := cmd.Output()
-	if err != nil {
-		return fmt.Errorf("cqrsflow-bench %s: %w", args[0], err)
-	}
-
-	return json.Unmarshal(text, report)
+	})
 }

@@ -94,6 +94,23 @@ func TestRoundsHaveOppositeOrders(t *testing.T) {
 	assert.Equal(t, []*program{a, b, b, a, a, b}, alternate([]*program{a, b}, 3))
 }
 
+func TestAnOrderIsPaidOnlyAfterItWasPlaced(t *testing.T) {
+	sender := &httpSender{pipeline: &pipeline{}, series: "s"}
+	assert.Equal(t, "place-s-1", sender.next().id)
+	assert.Equal(t, "place-s-2", sender.next().id, "the first order has no response yet")
+
+	sender.unpaid = []int{2, 1}
+	assert.Equal(t, "place-s-3", sender.next().id)
+	assert.Equal(t, "pay-s-2", sender.next().id)
+	assert.Equal(t, []int{1}, sender.unpaid)
+}
+
+func TestTheRatioOfAQueryComparesTurnsOfTheSameRound(t *testing.T) {
+	turns := []results.Result{{Rate: 300}, {Rate: 90}, {Rate: 200}}
+	ofHandler := []results.Result{{Rate: 600}, {Rate: 100}, {Rate: 100}}
+	assert.Equal(t, results.Result{Rate: 200, Ratio: 0.9}, medianTurn(turns, ofHandler))
+}
+
 func TestWarmUp(t *testing.T) {
 	const busySteps = 3
 	warm := func(limit time.Duration) (results.WarmUp, int) {

@@ -31,6 +31,8 @@ type pipeline struct {
 	batching, immediate *kgo.Client
 
 	processes map[string]*process
+	// addresses are those of the processes that serve HTTP, by name.
+	addresses map[string]string
 	// fail ends the measurement.
 	fail context.CancelCauseFunc
 	// series is the number of series of orders that were begun.
@@ -64,7 +66,10 @@ func (b *bench) withPipeline(
 	return nil
 }
 
-func (p *pipeline) databaseName() string { return strings.ReplaceAll(p.prefix, "-", "_") }
+// schemaPrefix begins the names of cqrsflow's schemas.
+func (p *pipeline) schemaPrefix() string { return strings.ReplaceAll(p.prefix, "-", "_") }
+
+func (p *pipeline) databaseName() string { return p.schemaPrefix() }
 
 func (p *pipeline) open(ctx context.Context) (err error) {
 	if p.dir, err = os.MkdirTemp("", p.prefix); err != nil {
@@ -84,7 +89,7 @@ func (p *pipeline) open(ctx context.Context) (err error) {
 		return err
 	}
 
-	if err := p.start(); err != nil {
+	if err := p.start(); err != nil || p.commandsTopic == "" {
 		return err
 	}
 

@@ -25,8 +25,11 @@ func (p *pipeline) command(ctx context.Context, args ...string) *exec.Cmd {
 
 func (p *pipeline) logFile() string { return filepath.Join(p.dir, "output.log") }
 
-// start starts the processes of the program. If one of them ends by itself, the measurement fails.
-func (p *pipeline) start() error {
+// start starts the processes of the program.
+func (p *pipeline) start() error { return p.startProcesses(p.program.commandLines(p)) }
+
+// startProcesses starts processes with their arguments, by name. If one of them ends by itself, the measurement fails.
+func (p *pipeline) startProcesses(commandLines map[string][]string) error {
 	logFile, err := os.OpenFile(p.logFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
@@ -34,7 +37,7 @@ func (p *pipeline) start() error {
 	defer logFile.Close()
 
 	p.processes = map[string]*process{}
-	for name, args := range p.program.commandLines(p) {
+	for name, args := range commandLines {
 		cmd := p.command(context.Background(), args...) // kill ends it
 		cmd.Stdout = logFile
 		cmd.Stderr = logFile

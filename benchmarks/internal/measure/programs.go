@@ -30,6 +30,7 @@ type program struct {
 
 // layout names the topics and the tables of a running program.
 type layout struct {
+	// commandsTopic is empty for the table of events, which takes commands only over HTTP.
 	commandsTopic, eventsTopic string
 	// snapshotsTopic is empty for the peers, which publish their states together with their events.
 	snapshotsTopic string
@@ -96,20 +97,21 @@ func prepareCqrsflow(ctx context.Context, p *pipeline) (layout, error) {
 	key := make([]byte, 32)
 	_, _ = rand.Read(key) // never fails
 	p.environ = append(p.environ,
-		"CQRSFLOW_PREFIX="+p.prefix,
-		"CQRSFLOW_DATA="+p.dir,
-		"CQRSFLOW_OPS_ADDR=127.0.0.1:0",
-		"CQRSFLOW_START_WAIT=1m",
 		"CQRSFLOW_PRINCIPAL_KEYS=bench:"+base64.StdEncoding.EncodeToString(key),
 		// The commands come from an ordinary Kafka client, and the policies decide whether its service may send them.
 		"CQRSFLOW_PRINCIPAL_TRUSTED_TOPICS=order;service=bench;roles=clerk")
+	return prepareAnyCqrsflow(ctx, p)
+}
 
-	apply := p.command(ctx, p.built("orders"), "topology", "apply")
-	if text, err := apply.CombinedOutput(); err != nil {
-		return layout{}, fmt.Errorf("topology apply: %w\n%s", err, text)
-	}
+// prepareAnyCqrsflow prepares everything except for access control.
+func prepareAnyCqrsflow(ctx context.Context, p *pipeline) (layout, error) {
+	p.environ = append(p.environ,
+		"CQRSFLOW_PREFIX="+p.prefix,
+		"CQRSFLOW_DATA="+p.dir,
+		"CQRSFLOW_OPS_ADDR=127.0.0.1:0",
+		"CQRSFLOW_START_WAIT=1m")
 
-	schema := strings.ReplaceAll(p.prefix, "-", "_")
+	schema := p.schemaPrefix()
 	return layout{
 		commandsTopic:  p.prefix + ".order.commands",
 		eventsTopic:    p.prefix + ".order.events",
@@ -118,17 +120,28 @@ func prepareCqrsflow(ctx context.Context, p *pipeline) (layout, error) {
 		orders:         schema + "_views.orders",
 		history:        schema + "_history_v1.events",
 		streamFilter:   "aggregate = 'order'",
-	}, nil
+	}, p.applyTopology(ctx)
+}
+
+// cqrsflowExecutable is built from internal/testkit/benchorders.
+const cqrsflowExecutable = "benchorders"
+
+func (p *pipeline) applyTopology(ctx context.Context) error {
+	if text, err := p.command(ctx, p.built(cqrsflowExecutable), "topology", "apply").CombinedOutput(); err != nil {
+		return fmt.Errorf("topology apply: %w\n%s", err, text)
+	}
+
+	return nil
+}
+
+// serve returns the command line of a process of cqrsflow.
+func (p *pipeline) serve(roles string, flags ...string) []string {
+	return slices.Concat([]string{p.built(cqrsflowExecutable), "serve", "--roles", roles}, flags, p.CqrsflowFlags)
 }
 
 // cqrsflowCommandLines runs each role in a separate process, as the Helm chart does.
 func cqrsflowCommandLines(p *pipeline) map[string][]string {
-	lines := map[string][]string{}
-	for _, role := range []string{"command", "project"} {
-		lines[role] = append([]string{p.built("orders"), "serve", "--roles", role}, p.CqrsflowFlags...)
-	}
-
-	return lines
+	return map[string][]string{"command": p.serve("command"), "project": p.serve("project")}
 }
 
 // peerList is the table of orders of all peers.
@@ -149,31 +162,39 @@ func preparePeer(stateTopic, statePolicy string) func(context.Context, *pipeline
 			topics[stateTopic] = map[string]*string{"cleanup.policy": &statePolicy}
 		}
 
-		partitions, replicas := int32(p.program.partitions), int16(p.servers.replication)
 		for kind, settings := range topics {
-			topic := p.prefix + "-" + kind
-			if _, err := p.servers.admin.CreateTopic(ctx, partitions, replicas, settings, topic); err != nil {
-				return layout{}, fmt.Errorf("create the topic %s: %w", topic, err)
-			}
-
-			// The peers do not wait until the partitions have leaders.
-			if err := awaitServer(ctx, "the topic "+topic, func(ctx context.Context) error {
-				ends, err := p.servers.admin.ListEndOffsets(ctx, topic)
-				return cmp.Or(err, ends.Error())
-			}); err != nil {
+			if err := p.createPeerTopic(ctx, kind, settings); err != nil {
 				return layout{}, err
 			}
 		}
 
 		_, err := p.db.Exec(ctx, peerTables)
-		return layout{
-			commandsTopic: p.prefix + "-commands",
-			eventsTopic:   p.prefix + "-events",
-			list:          peerList,
-			orders:        peerList,
-			history:       "peer.events",
-			streamFilter:  "true",
-		}, err
+		return p.peerLayout(), err
+	}
+}
+
+func (p *pipeline) createPeerTopic(ctx context.Context, kind string, settings map[string]*string) error {
+	topic := p.prefix + "-" + kind
+	partitions, replicas := int32(p.program.partitions), int16(p.servers.replication)
+	if _, err := p.servers.admin.CreateTopic(ctx, partitions, replicas, settings, topic); err != nil {
+		return fmt.Errorf("create the topic %s: %w", topic, err)
+	}
+
+	// The peers do not wait until the partitions have leaders.
+	return awaitServer(ctx, "the topic "+topic, func(ctx context.Context) error {
+		ends, err := p.servers.admin.ListEndOffsets(ctx, topic)
+		return cmp.Or(err, ends.Error())
+	})
+}
+
+func (p *pipeline) peerLayout() layout {
+	return layout{
+		commandsTopic: p.prefix + "-commands",
+		eventsTopic:   p.prefix + "-events",
+		list:          peerList,
+		orders:        peerList,
+		history:       "peer.events",
+		streamFilter:  "true",
 	}
 }
 
@@ -204,6 +225,6 @@ func streamsCommandLines(p *pipeline) map[string][]string {
 func goPeerCommandLines(p *pipeline) map[string][]string {
 	return map[string][]string{p.program.name: {
 		p.built(p.program.name), "-brokers", p.servers.brokers, "-postgres", p.database.String(), "-prefix", p.prefix,
-		"-partitions", strconv.Itoa(p.program.partitions), "-data", p.dir,
+		"-partitions", strconv.Itoa(p.program.partitions), "-data", p.dir, "-http", p.addresses[p.program.name],
 	}}
 }

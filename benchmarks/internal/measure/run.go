@@ -1,5 +1,5 @@
 // Package measure runs cqrsflow and its peers on real servers. It treats all of them as black boxes: it publishes
-// commands as any Kafka client would, and watches the rows arrive in PostgreSQL.
+// commands as any Kafka or HTTP client would, and watches the rows arrive in PostgreSQL.
 //
 // Only one program exists at a time. Each measurement has new topics, a new database and a new process, and ends with
 // a check of the rows. See benchmarks/README.md.
@@ -152,8 +152,8 @@ func runParts(ctx context.Context, cfg Config, began time.Time, brokers int, par
 
 // alternate returns the turns of all rounds. Every second round has the reverse order, so that a machine that slowly
 // becomes faster or slower favors no program.
-func alternate(programs []*program, rounds int) []*program {
-	var turns []*program
+func alternate[T any](programs []T, rounds int) []T {
+	var turns []T
 	order := slices.Clone(programs)
 	for range rounds {
 		turns = append(turns, order...)

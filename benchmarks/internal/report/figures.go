@@ -19,6 +19,8 @@ var titles = map[string]string{
 	results.KafkaStreams: "Kafka Streams",
 	results.Watermill:    "Watermill",
 	results.Sarama:       "By hand on sarama",
+
+	results.WithoutGateway: "cqrsflow",
 }
 
 var backlogTitles = map[string]string{

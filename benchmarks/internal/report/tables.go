@@ -140,9 +140,14 @@ var queryTitles = map[string]string{
 }
 
 func (f figures) queries() string {
-	table := markdown{{"Query through the gateway", "Responses per second", "Ratio to a handler written by hand"}}
+	table := markdown{{"Query", "Responses per second", "Ratio to a handler written by hand"}}
 	for _, r := range f.part(results.PartQueries).brokers(1) {
-		table.add(cmp.Or(queryTitles[r.Case], r.Case), roundedRate(r.Rate), fmt.Sprintf("%.2f", r.Ratio))
+		route := ", through the gateway"
+		if r.Program == results.WithoutGateway {
+			route = ", without the gateway"
+		}
+
+		table.add(cmp.Or(queryTitles[r.Case], r.Case)+route, roundedRate(r.Rate), fmt.Sprintf("%.2f", r.Ratio))
 	}
 
 	return table.text()

@@ -20,6 +20,9 @@ const (
 	Sarama       = "sarama"
 	// Table is a table of events in PostgreSQL. It takes part only in the part PartTable.
 	Table = "table"
+	// These take part only in PartQueries, in which Cqrsflow has a gateway. Handler is written by hand.
+	WithoutGateway = "cqrsflow-api"
+	Handler        = "handler"
 )
 
 // The values of Result.Part.
@@ -70,7 +73,8 @@ type Result struct {
 	// WarmUp is the load that preceded the measurement.
 	WarmUp WarmUp `json:"warmUp,omitzero"`
 
-	// Commands is the size of a backlog, and Rate the commands per second with which it was processed.
+	// Commands is the size of a backlog, and Rate the commands per second with which it was processed. For a query,
+	// Rate and CPU count responses.
 	Commands int     `json:"commands,omitempty"`
 	Rate     float64 `json:"rate,omitempty"`
 	// CPU is the CPU time per command in µs, by process and server.
@@ -89,7 +93,7 @@ type Result struct {
 	// Events is the state of the events topic after the kills.
 	Events Events `json:"events,omitzero"`
 
-	// Ratio is the rate of a query through the gateway, divided by that of a handler that was written by hand.
+	// Ratio is the rate of a query, divided by that of a handler that was written by hand.
 	Ratio float64 `json:"ratio,omitempty"`
 
 	// Median is the time from an HTTP command until its row was read, in ms.

@@ -22,6 +22,8 @@ type Settings struct {
 	Partitions int
 	// DataDir is the directory for local stores.
 	DataDir string
+	// HTTP is the address of a peer that serves HTTP.
+	HTTP string
 }
 
 // Parse parses the command line.
@@ -32,6 +34,7 @@ func Parse() Settings {
 	flag.StringVar(&s.Prefix, "prefix", "peer", "the prefix of the names of topics and consumer groups")
 	flag.IntVar(&s.Partitions, "partitions", 2, "the number of partitions of each topic")
 	flag.StringVar(&s.DataDir, "data", "data", "the directory for local stores")
+	flag.StringVar(&s.HTTP, "http", "127.0.0.1:8080", "the address for HTTP")
 	flag.Parse()
 	s.Brokers = strings.Split(*brokers, ",")
 

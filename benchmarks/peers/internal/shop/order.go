@@ -56,7 +56,7 @@ type Order struct {
 	Decisions []Decision
 }
 
-// Known returns the earlier decision on a command. Both peers receive commands at least once, so they ask this first.
+// Known returns the earlier decision on a command. A peer that reads commands from Kafka gets them at least once.
 func (o *Order) Known(command string) (Decision, bool) {
 	i := slices.IndexFunc(o.Decisions, func(d Decision) bool { return d.Command == command })
 	if i < 0 {
