@@ -149,7 +149,7 @@ func watchCoordinators(t *testing.T, brokers []string) (stop func() time.Duratio
 
 // Each of three brokers is killed, frozen and restarted, so that each fault hits every coordinator. Command processing
 // resumes while the broker is still unavailable, all processes stay ready, and no command is lost or duplicated. The
-// test logs the table that docs/performance.md shows.
+// test logs a table of the delays.
 func TestBrokersFail(t *testing.T) {
 	kafka := containers.Kafka(t, containers.ThreeBrokers())
 	s := harness.NewSystem(t, harness.Servers{
