@@ -45,7 +45,7 @@ type Spec struct {
 	SQLViews map[string]string
 	// Relations lets policies permit single rows (see decider.Relation). It contains, by view and by relation, the SQL
 	// condition that the caller is in this relation with a row. $user stands for the caller's ID, and a subquery can
-	// read the projection's tables:
+	// read the projection's tables. Beside a subquery, the view's own columns need the view's name:
 	//
 	//	{
 	//		"parcels": {"driver": "driver = $user", "watchers": "watchers @> ARRAY[$user]"},

@@ -111,14 +111,8 @@ func (s catalog) checkRelations(ctx context.Context, conn *pgx.Conn, model readm
 	for _, view := range slices.Sorted(maps.Keys(relations)) {
 		for _, name := range slices.Sorted(maps.Keys(relations[view])) {
 			err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-				if err := sqlviews.UseTables(ctx, tx, schema); err != nil {
-					return err
-				}
-
-				const unnamed = ""
-				query := sqlviews.Select(viewQuery(model, schema, view), view, "("+relations[view][name]+"\n)")
-				_, err := tx.Conn().PgConn().Prepare(ctx, unnamed, query, nil)
-				return err
+				query := viewQuery(model, schema, view)
+				return sqlviews.CheckCondition(ctx, tx, schema, view, query, relations[view][name])
 			})
 			if pg.SQLState(err) != "" && classify(err) != classUnavailable {
 				return fmt.Errorf("%w: the projection %s: the condition of the view %s for the relation %q: %w",

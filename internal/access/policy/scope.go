@@ -47,13 +47,14 @@ func (s Scope) IsNone() bool { return len(s.Terms) == 0 }
 // IsPartial reports whether the relations of a row decide if the scope contains the row.
 func (s Scope) IsPartial() bool { return !s.IsAll() && !s.IsNone() }
 
-// Relations returns the relations that the terms test. A name can occur more than once.
+// Relations returns the sorted names of the relations that the terms test.
 func (s Scope) Relations() (names []string) {
 	for _, term := range s.Terms {
 		names = slices.Concat(names, term.In, term.NotIn)
 	}
 
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Contains reports whether the scope contains a row that has these members.

@@ -25,24 +25,23 @@ type MissedChange struct {
 	Before, After aggregates.Members
 }
 
-// MayShrink reports whether the change may take rows out of a scope.
+// MayShrink reports whether the change may take rows out of a scope. It considers all relations of the stream, because
+// the projection may know them by other names.
 func (c MissedChange) MayShrink(scope policy.Scope) bool {
 	isOwn := func(relation string) bool { return slices.Contains(c.Relations, relation) }
 	if c.After != nil && scope.Narrow(isOwn).Contains(c.After) {
 		return false
 	}
 
-	mayBeIn := func(members aggregates.Members, relation string) bool {
-		return members == nil || slices.Contains(members[relation], scope.User)
+	// mayDiffer reports whether the user may be in a relation of some members, but not of others.
+	mayDiffer := func(in, notIn aggregates.Members) bool {
+		return slices.ContainsFunc(c.Relations, func(relation string) bool {
+			mayBeIn := in == nil || slices.Contains(in[relation], scope.User)
+			return mayBeIn && !slices.Contains(notIn[relation], scope.User)
+		})
 	}
-	mayBeOut := func(members aggregates.Members, relation string) bool {
-		return !slices.Contains(members[relation], scope.User)
-	}
-	mayLeave := func(r string) bool { return isOwn(r) && mayBeIn(c.Before, r) && mayBeOut(c.After, r) }
-	mayJoin := func(r string) bool { return isOwn(r) && mayBeOut(c.Before, r) && mayBeIn(c.After, r) }
-	return slices.ContainsFunc(scope.Terms, func(term policy.Term) bool {
-		return slices.ContainsFunc(term.In, mayLeave) || slices.ContainsFunc(term.NotIn, mayJoin)
-	})
+	hasExclusion := slices.ContainsFunc(scope.Terms, func(term policy.Term) bool { return len(term.NotIn) > 0 })
+	return mayDiffer(c.Before, c.After) || (hasExclusion && mayDiffer(c.After, c.Before))
 }
 
 // MissedChanges finds the changes of relations that projections have dead-lettered. It is safe for concurrent use.

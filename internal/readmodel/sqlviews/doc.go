@@ -5,7 +5,7 @@
 // it.
 //
 // A caller who may see only some rows of a read model gets a filter: a schema with copies of the plain views, which
-// have the caller's scope as their condition instead of the guard. The schema comes first in the search path. So a
+// have the caller's scope as their condition, and pass the guard. The schema comes first in the search path. So a
 // statement either reads a filtered view, or reaches a plain view and fails.
 //
 // A filter is created when a query first needs it, and is named after its conditions. Only the user's ID is a setting,

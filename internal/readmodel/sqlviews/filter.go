@@ -39,7 +39,7 @@ func (f filter) create(ctx context.Context, tx pgx.Tx, names pg.Names) error {
 	if err != nil {
 		return err
 	}
-	if err := UseTables(ctx, tx, names.Version(f.model, active)); err != nil {
+	if err := useTables(ctx, tx, names.Version(f.model, active)); err != nil {
 		return err
 	}
 
@@ -64,8 +64,8 @@ func (f filter) create(ctx context.Context, tx pgx.Tx, names pg.Names) error {
 
 		// Without the barrier, a condition of the statement could run on another user's row, and quote it in an error.
 		object := "VIEW " + pgx.Identifier{f.schema, view.Name}.Sanitize()
-		query := Select(view.withoutGuard(), view.Name, condition+names.SQL(view.andTenantGuard()))
-		create := "CREATE " + object + " WITH (security_barrier) AS " + query
+		create := fmt.Sprintf(`CREATE %s WITH (security_barrier) AS SELECT * FROM (%s) AS "%s" %s AND %s`,
+			object, view.withoutGuard(), view.Name, where(condition), view.guard(names, "NULL"))
 		if _, err := tx.Exec(ctx, create+"; "+names.Comment(object, filterNote(f.model))); err != nil {
 			return fmt.Errorf("view %s: %w", view.Name, err)
 		}

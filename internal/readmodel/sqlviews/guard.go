@@ -85,11 +85,9 @@ func Guard(ctx context.Context, tx pgx.Tx, names pg.Names, model string) error {
 	}
 
 	for _, view := range views {
-		// The names need no escaping, because readmodel.CheckModel allows only identifiers. The first condition spares
-		// all other readers the call of a function.
-		guard := fmt.Sprintf("{meta}.guard('%s', '%s')", model, view.Name) + view.andTenantGuard()
+		// The first condition spares all other readers the call of a function.
 		statement := "CREATE OR REPLACE VIEW " + pgx.Identifier{names.Views(), view.Name}.Sanitize() + view.Options +
-			" AS " + view.Definition + names.SQL(" WHERE "+isNoCustomQuery+" OR "+guard)
+			" AS " + view.Definition + " WHERE " + isNoCustomQuery + " OR " + view.guard(names, "'"+model+"'")
 		if _, err := tx.Exec(ctx, statement); err != nil {
 			return fmt.Errorf("guard the view %s: %w", view.Name, err)
 		}
@@ -100,13 +98,10 @@ func Guard(ctx context.Context, tx pgx.Tx, names pg.Names, model string) error {
 
 const isNoCustomQuery = `coalesce(current_setting('cqrsflow.readable', true), '') = ''`
 
-// andTenantGuard continues a condition with the guard that keeps callers with a tenant out, if the view needs that.
-func (v plainView) andTenantGuard() string {
-	if !v.HasAllTenants {
-		return ""
-	}
-
-	return " AND {meta}.guard_tenants('" + v.Name + "')"
+// guard returns the call of the guard. model is an SQL expression. The names need no escaping, because
+// readmodel.CheckModel allows only identifiers.
+func (v plainView) guard(names pg.Names, model string) string {
+	return fmt.Sprintf(`"%s".guard(%s, '%s', %t)`, names.Meta(), model, v.Name, v.HasAllTenants)
 }
 
 // withoutGuard returns the query of a guarded view without its last clause, which Guard has added.

@@ -2,6 +2,7 @@ package sqlviews
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Relations contains, by view and by relation, the SQL condition that the user $user is in the relation with a row.
@@ -43,18 +45,42 @@ var userPlaceholder = regexp.MustCompile(`\$user\b`)
 // NamesUser reports whether a condition contains $user.
 func NamesUser(condition string) bool { return userPlaceholder.MatchString(condition) }
 
-// UseTables lets the subqueries of conditions name the tables in a version's schema, until the transaction ends.
-func UseTables(ctx context.Context, tx pgx.Tx, schema string) error {
+// useTables lets the subqueries of conditions name the tables in a version's schema, until the transaction ends.
+func useTables(ctx context.Context, tx pgx.Tx, schema string) error {
 	_, err := tx.Exec(ctx, `SELECT set_config('search_path',
 		concat_ws(', ', quote_ident($1), nullif(current_setting('search_path'), '')), true)`, schema)
 	return err
 }
 
-// Select returns a query for those rows of another query that meet a condition. The condition knows the rows by the
-// name of their view.
-func Select(query, view, condition string) string {
+// where returns the WHERE clause for a condition.
+func where(condition string) string {
 	// The subquery hides the ID from the planner. A prepared statement would otherwise keep the plan for its first
 	// user, which scans the table if that user has many rows.
-	condition = userPlaceholder.ReplaceAllLiteralString(condition, "(SELECT current_setting('cqrsflow.user'))")
-	return "SELECT * FROM (" + query + `) AS "` + view + `" WHERE ` + condition
+	return " WHERE " + userPlaceholder.ReplaceAllLiteralString(condition, "(SELECT current_setting('cqrsflow.user'))")
+}
+
+var hasSubquery = regexp.MustCompile(`(?i)\b(select|values)\b`)
+
+const codeAmbiguousColumn = "42702"
+
+// CheckCondition returns an error if a condition does not fit a view with this query, and the tables in a schema.
+func CheckCondition(ctx context.Context, tx pgx.Tx, schema, view, query, condition string) error {
+	if err := useTables(ctx, tx, schema); err != nil {
+		return err
+	}
+
+	// If the table of a subquery lacks a column, SQL silently takes the view's, and "a IN (SELECT a …)" is true for
+	// all rows. A second copy of the view makes that an error.
+	from := fmt.Sprintf(`(%s) AS "%s"`, query, view)
+	if hasSubquery.MatchString(condition) {
+		from += ", (" + query + `) AS "second copy"`
+	}
+
+	const unnamed = ""
+	_, err := tx.Conn().PgConn().Prepare(ctx, unnamed, "SELECT FROM "+from+where("("+condition+"\n)"), nil)
+	if pg.SQLState(err) == codeAmbiguousColumn {
+		return fmt.Errorf("%w; beside a subquery, write the view's own columns as %s.COLUMN", err, view)
+	}
+
+	return err
 }

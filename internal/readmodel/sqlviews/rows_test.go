@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 )
@@ -70,6 +72,47 @@ func TestEveryOtherWayToAViewFails(t *testing.T) {
 		_, err := b.read(owner("ada"), sql)
 		refusal, _ := sqlviews.RefusalIn(err)
 		assert.Equal(t, sqlviews.Refusal{Model: "ledger", View: view}, refusal, "%s: %v", sql, err)
+	}
+}
+
+func TestAnImmutableFunctionCannotKeepTheRowsOfACaller(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	b.exec(`SET LOCAL check_function_bodies = off;
+		CREATE FUNCTION most() RETURNS int LANGUAGE plpgsql STABLE
+			AS 'BEGIN RETURN (SELECT max(twice(cents)) FROM accounts); END';
+		CREATE FUNCTION in_sql() RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT max(cents) FROM accounts';
+		CREATE FUNCTION "Indirect"() RETURNS int LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN most(); END';
+		CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE RETURN 2 * n`)
+
+	for _, sql := range []string{`SELECT in_sql()`, `SELECT "Indirect"()`} {
+		for _, caller := range []sqlviews.Caller{owner("bea"), admin()} {
+			_, err := b.read(caller, sql)
+			assert.ErrorContains(t, err, "must be STABLE instead of IMMUTABLE", sql)
+		}
+	}
+
+	assert.Equal(t, []string{"1554"}, b.mustRead(owner("bea"), `SELECT most()`))
+	assert.Equal(t, []string{"2000"}, b.mustRead(owner("ada"), `SELECT most()`))
+}
+
+func TestAWrongConditionFailsTheMigration(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	for condition, want := range map[string]string{
+		"holder = $user": `column "holder" does not exist`,
+		"entries.account IN (SELECT id FROM accounts WHERE owner = $user)":   `relation "accounts" does not exist`,
+		"entries.account IN (SELECT account.id FROM account WHERE $user)":    "must be type boolean",
+		"entries.amount IN (SELECT amount FROM account WHERE owner = $user)": "own columns as entries.COLUMN",
+	} {
+		wrong := ledger()
+		wrong.Relations["entries"]["owner"] = condition
+		versions, err := b.store.Versions(consumerserver.CustomModel(wrong))
+		require.NoError(t, err)
+
+		_, err = versions.Prepare(t.Context(), 1)
+		assert.ErrorIs(t, err, event.ErrConfig, condition)
+		assert.ErrorContains(t, err, want, condition)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/access"
@@ -27,7 +28,9 @@ func (s *Service) authorizeCustomQuery(ctx context.Context, origin access.Origin
 
 	scope := q.narrow(permitted)
 	if scope.IsNone() {
-		reason := fmt.Sprintf("the caller may see only some rows (%s), and the query lacks these Relations", permitted)
+		lacking := slices.DeleteFunc(permitted.Relations(), q.hasRelation)
+		reason := fmt.Sprintf("the caller may see only some rows (%s), and the query's Relations lack %s",
+			permitted, strings.Join(lacking, ", "))
 		return sqlviews.Caller{}, s.cfg.Guard.DenyRead(ctx, origin, q.Action, reason)
 	}
 
@@ -41,18 +44,22 @@ func (s *Service) authorizeCustomQuery(ctx context.Context, origin access.Origin
 }
 
 // narrow returns the part of a scope of the query's own read model that its Relations cover.
-func (o Operation) narrow(scope policy.Scope) policy.Scope {
-	return scope.Narrow(func(relation string) bool { return slices.Contains(o.Relations, relation) })
+func (o Operation) narrow(scope policy.Scope) policy.Scope { return scope.Narrow(o.hasRelation) }
+
+func (o Operation) hasRelation(name string) bool { return slices.Contains(o.Relations, name) }
+
+// canFilter reports whether a permission for only some rows is enough for a joined read model.
+func (q Query) canFilter(model string) bool {
+	return len(q.Relations) > 0 && len(q.Views[model].Relations) > 0
 }
 
 // scopeOfJoin returns the rows of a joined read model that the caller may see. It is never narrowed, because a join
 // would silently lose rows.
 func (s *Service) scopeOfJoin(ctx context.Context, q Query, model string) policy.Scope {
-	canFilter := len(q.Relations) > 0 && len(q.Views[model].Relations) > 0
 	var scope policy.Scope
 	for _, action := range q.JoinActions[model] { // Only the history has several, and it has no relations.
 		scope = s.cfg.Guard.ScopeOfQuery(ctx, action, q.Public)
-		if scope.IsNone() || (scope.IsPartial() && !canFilter) {
+		if scope.IsNone() || (scope.IsPartial() && !q.canFilter(model)) {
 			return policy.Scope{}
 		}
 	}
@@ -71,13 +78,17 @@ func (s *Service) explainRefusal(
 		return fmt.Errorf("the query %s reads the view %s: add its read model %q to the query's Joins",
 			q.Path, refusal.View, refusal.Model)
 	case model.Scope.IsNone():
-		reason := fmt.Sprintf("the query joins %s, for which the caller needs %v; a permission for only some rows "+
-			"needs Relations", refusal.Model, q.JoinActions[refusal.Model])
+		reason := fmt.Sprintf("the query joins %s, for which the caller needs %s", refusal.Model,
+			strings.Join(q.JoinActions[refusal.Model], ", "))
+		if !q.canFilter(refusal.Model) {
+			reason += " for all rows"
+		}
+
 		return s.cfg.Guard.DenyRead(ctx, origin, q.Action, reason)
 	case model.CanFilter(refusal.View):
 		return fmt.Errorf("the query %s reads the view %s in a way that cannot be filtered for the caller: name it "+
-			"without its schema, and not through another view, or a function with a fixed body or search path",
-			q.Path, refusal.View)
+			"without its schema; another view, the condition of a relation, or a function with a fixed body or search "+
+			"path cannot read it", q.Path, refusal.View)
 	default:
 		return fmt.Errorf("the query %s reads the view %s, which lacks a condition for the caller's relations (%s): "+
 			"add it to the Relations of the projection %s", q.Path, refusal.View, model.Scope, refusal.Model)
