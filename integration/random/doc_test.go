@@ -1,7 +1,7 @@
 //go:build integration || full
 
 // Package random_test runs a small bank in two processes, while random traffic, operations and faults overlap. It then
-// checks fourteen laws with code that does not use cqrsflow's engines. README.md describes the test, and how to repeat
+// checks seventeen laws with code that does not use cqrsflow's engines. README.md describes the test, and how to repeat
 // a failure.
 //
 // The files, in the order of a run:

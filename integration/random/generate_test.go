@@ -94,6 +94,9 @@ const shortWindowAction = "short-window"
 // followersAction marks a plan in which each process follows the partitions of the other one.
 const followersAction = "followers"
 
+// restAction ends a round. The plan's time stands still until all laws hold, and the processes are then measured.
+const restAction = "rest"
+
 // allActions returns the actions that a plan can have.
 func allActions() []action {
 	nothing := func(*run, step) {}
@@ -101,6 +104,7 @@ func allActions() []action {
 		{name: shortWindowAction, perform: nothing},
 		{name: keyedAction, perform: nothing},
 		{name: followersAction, perform: nothing},
+		{name: restAction, perform: nothing},
 	}
 	return slices.Concat(traffic, operations, interruptions, defects, markers, []action{tears, disputes, bulks})
 }
@@ -149,6 +153,10 @@ func focuses() []focus {
 //
 // Draw new kinds of steps last, so that the seeds of .ci/run keep the steps for which they were chosen.
 func plans(on platform) *rapid.Generator[plan] {
+	if on.rounds > 0 {
+		return soaks(on)
+	}
+
 	return rapid.Custom(func(t *rapid.T) (p plan) {
 		all := focuses()
 		chosen := all[uniform(len(all)).Draw(t, "focus")]
@@ -156,18 +164,7 @@ func plans(on platform) *rapid.Generator[plan] {
 			p = plan{{action: shortWindowAction}}
 		}
 
-		disturbances := slices.DeleteFunc(allActions(), func(a action) bool {
-			lacksBrokers := a.name == "broker" && on.brokers == 1
-			return lacksBrokers || !slices.Contains(chosen.disturbances, a.name)
-		})
-		for _, scene := range rapid.SliceOfN(scenes(disturbances), on.scenes, 2*on.scenes).Draw(t, "scenes") {
-			p = append(p, scene...)
-		}
-
-		for i := 1; i < len(p); i++ {
-			p[i].at += p[i-1].at
-		}
-
+		p = append(p, drawScenes(t, on, chosen.disturbances)...)
 		if rapid.Bool().Draw(t, "keyed") {
 			p = slices.Insert(p, 0, step{action: keyedAction})
 		}
@@ -200,9 +197,50 @@ func plans(on platform) *rapid.Generator[plan] {
 	})
 }
 
+// soakDisturbances restart no process, so that a leak accumulates.
+var soakDisturbances = []string{
+	"freeze", "cut-kafka", "cut-postgres", "failover", "broker",
+	"backup", "rebuild", "pause", "retry", "settle", "defect", "endpoint",
+}
+
+// soaks generates long plans, which consist of rounds. A round has a few scenes, and ends with a rest.
+func soaks(on platform) *rapid.Generator[plan] {
+	return rapid.Custom(func(t *rapid.T) plan {
+		p := plan{{action: keyedAction}, {action: followersAction}}
+		for range on.rounds {
+			began := p.end()
+			for _, s := range drawScenes(t, on, soakDisturbances).withLongerTraffic() {
+				s.at += began
+				p = append(p, s)
+			}
+
+			p = append(p, step{at: p.end(), action: restAction})
+		}
+
+		return p
+	})
+}
+
+// drawScenes returns consecutive scenes with the named disturbances.
+func drawScenes(t *rapid.T, on platform, names []string) (p plan) {
+	disturbances := slices.DeleteFunc(allActions(), func(a action) bool {
+		lacksBrokers := a.name == "broker" && on.brokers == 1
+		return lacksBrokers || !slices.Contains(names, a.name)
+	})
+	for _, scene := range rapid.SliceOfN(scenes(disturbances), on.scenes, 2*on.scenes).Draw(t, "scenes") {
+		p = append(p, scene...)
+	}
+
+	for i := 1; i < len(p); i++ {
+		p[i].at += p[i-1].at
+	}
+
+	return p
+}
+
 // withBulks divides the time of a plan into equal parts, and adds a bulk to each.
 func (p plan) withBulks(t *rapid.T, count int) plan {
-	part := int(p[len(p)-1].at.Milliseconds())/count + 1
+	part := int(p.end().Milliseconds())/count + 1
 	for n := range count {
 		added := steps([]action{bulks}).Draw(t, "step with a bulk")
 		added.at = time.Duration(n*part+uniform(part).Draw(t, "time of the bulk")) * time.Millisecond
@@ -234,7 +272,7 @@ func (p plan) withLongerTraffic() plan {
 	longer := slices.Clone(p)
 	for _, s := range p {
 		a, _ := findAction(s.action)
-		s.at = p[len(p)-1].at + 2*s.at
+		s.at = p.end() + 2*s.at
 		if !a.disturbs() && s.at < end {
 			longer = append(longer, s)
 		}
@@ -283,4 +321,11 @@ func TestASeedDeterminesItsPlan(t *testing.T) {
 	first := plans(embedded).Example(1)
 	assert.Equal(t, first, plans(embedded).Example(1))
 	assert.NotEqual(t, first, plans(embedded).Example(2))
+}
+
+func TestASoakHasEnoughRoundsToFindLeaks(t *testing.T) {
+	p := plans(soak).Example(1)
+	rounds := p.rounds()
+	assert.GreaterOrEqual(t, len(rounds), minSamples)
+	assert.Equal(t, p, slices.Concat(rounds...))
 }

@@ -83,6 +83,8 @@ type call struct {
 	stream stream
 	// event is the event that the command appends if it is accepted.
 	event body
+	// sent is a time before the first attempt.
+	sent time.Time
 	// accepted is when the caller was told that the command has taken effect, or zero.
 	accepted time.Time
 	// refused is true if the command was sent only once, and was refused.

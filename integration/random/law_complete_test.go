@@ -51,19 +51,23 @@ func (r *run) watchFirstFill(s step) {
 // entriesBefore returns the refs of the debits and credits of an account that were certainly in the log at a time.
 func (r *run) entriesBefore(s stream, t time.Time) (refs []string) {
 	f := r.journal.read()
-	torn := r.firstTearAt.Load()
 	for _, c := range f.calls {
 		_, isCredit := c.event.(*bankv1.Credited)
 		_, isDebit := c.event.(*bankv1.Debited)
-		// After these faults, the events of a command can reach the log long after its outcome.
-		mayBeLate := f.performedAny("broker") || (torn != nil && c.accepted.After(*torn))
-		isInLog := (c.deposit != nil && c.deposit.Old) || (f.stands(c.accepted) && c.accepted.Before(t) && !mayBeLate)
+		isRecorded := f.stands(c.accepted) && c.accepted.Before(t) && !r.mayBeLate(f, c)
+		isInLog := isRecorded || (c.deposit != nil && c.deposit.Old)
 		if c.stream == s && (isCredit || isDebit) && isInLog {
 			refs = append(refs, c.event.GetRef())
 		}
 	}
 
 	return refs
+}
+
+// mayBeLate reports whether the events of an accepted command can have reached the log long after its outcome.
+func (r *run) mayBeLate(f facts, c call) bool {
+	torn := r.firstTearAt.Load()
+	return f.performedAny("broker") || (torn != nil && c.accepted.After(*torn))
 }
 
 // checkFilled requires that a statement, a row or a state includes the entries that are older than its database.

@@ -33,6 +33,10 @@ const (
 	lawSeeks law = "seeks"
 	// Rows and the results of queries equal the model's.
 	lawRows law = "rows"
+	// A projection applies the events of consecutive commands in their order, also across streams.
+	lawOrder law = "order"
+	// A live query shows the latest result.
+	lawLive law = "live"
 	// No caller sees another tenant's data.
 	lawIsolation law = "isolation"
 	// An erased name does not return, and no name is clear text in an event or a log message.
@@ -47,6 +51,8 @@ const (
 	lawVariants law = "variants"
 	// After the faults have ended, everything catches up, or names what an operator must do.
 	lawRecovery law = "recovery"
+	// Memory, goroutines, files and connections do not grow with the work that is done.
+	lawLeaks law = "leaks"
 )
 
 // errFinal marks a violation that waiting cannot correct.
@@ -105,6 +111,8 @@ func (r *run) checkResults(ended time.Time) error {
 		checkResponses(f, log),
 		r.checkOutcomes(f),
 		r.checkRows(f, log),
+		r.checkOrder(f),
+		r.checkLiveQueries(),
 		r.checkNames(f),
 		r.checkContacts(f, log))
 }

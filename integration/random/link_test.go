@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,6 +19,8 @@ type link struct {
 	listener net.Listener
 	// connect returns the server's end of a new connection.
 	connect func(client net.Conn) (net.Conn, error)
+	// connections counts the open connections.
+	connections atomic.Int64
 
 	mu sync.Mutex
 	// cuts is the number of overlapping cuts. repaired is closed while that number is zero.
@@ -92,6 +95,8 @@ func (l *link) awaitRepair(ctx context.Context) {
 
 // serve forwards a connection until one side closes it.
 func (l *link) serve(ctx context.Context, client net.Conn) {
+	l.connections.Add(1)
+	defer l.connections.Add(-1)
 	defer client.Close()
 	l.awaitRepair(ctx)
 	server, err := l.connect(client)

@@ -17,8 +17,8 @@ import (
 // accounts exist in each tenant. In a keyed boundary, only the first two have the same partition key.
 var accounts = []string{"k3:a0", "k3:a1", "a2"}
 
-// A plan is a list of steps, ordered by their beginnings. Steps do not wait for each other, so they overlap. A plan
-// stays valid if any of its steps are removed.
+// A plan is a list of steps, ordered by their beginnings. Except for rests, steps do not wait for each other, so they
+// overlap. A plan stays valid if any of its steps are removed.
 type plan []step
 
 // step is one use of an action. Each action uses only some of the fields.
@@ -66,6 +66,22 @@ func (p plan) has(actions ...string) bool {
 
 	return countMissing(actions, performed) == 0
 }
+
+// rounds divides the plan after each rest.
+func (p plan) rounds() (rounds []plan) {
+	first := 0
+	for i, s := range p {
+		if s.action == restAction || i == len(p)-1 {
+			rounds = append(rounds, p[first:i+1])
+			first = i + 1
+		}
+	}
+
+	return rounds
+}
+
+// end returns the beginning of the last step.
+func (p plan) end() time.Duration { return p[len(p)-1].at }
 
 // String returns one line for each step, which parsePlan reads.
 func (p plan) String() string {

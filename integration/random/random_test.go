@@ -105,7 +105,7 @@ func requireLaws(t *testing.T, on platform, p plan) {
 }
 
 func onEachPlatform(t *testing.T, test func(*testing.T, platform)) {
-	for _, on := range []platform{embedded, threeBrokers} {
+	for _, on := range []platform{embedded, threeBrokers, soak} {
 		t.Run(on.name, func(t *testing.T) { test(t, on) })
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// maxOvertime is how long a run may continue after its last step has begun. It ends the waits that have no timeout of
+// maxOvertime is how long a round may continue after its last step has begun. It ends the waits that have no timeout of
 // their own, such as those of callers.
 const maxOvertime = 20 * time.Minute
 
@@ -35,6 +35,11 @@ type run struct {
 	began time.Time
 	// callers has the goroutines that wait for a response. They can outlast the faults.
 	callers sync.WaitGroup
+	// background has the goroutines that may last until ctx ends.
+	background  sync.WaitGroup
+	liveQueries []*liveQuery
+	// samples has the usage of the processes at each rest.
+	samples []usage
 
 	// operating is held by the operations that an operator would not overlap. It guards the backups.
 	operating sync.Mutex
@@ -65,6 +70,7 @@ func execute(t *testing.T, on platform, p plan, mutant string) error {
 		hasShortWindow: p.has(shortWindowAction),
 		isKeyed:        p.has(keyedAction),
 		hasFollowers:   p.has(followersAction),
+		isMeasured:     p.has(restAction),
 		mutant:         mutant,
 	}
 	r := &run{
@@ -83,48 +89,31 @@ func execute(t *testing.T, on platform, p plan, mutant string) error {
 
 // performAll starts the system, performs the steps, and returns the violations.
 func (r *run) performAll(p plan) error {
-	var background sync.WaitGroup
-	defer background.Wait()
+	defer r.background.Wait()
 	defer r.cancel(nil)
 
-	background.Go(r.supervise)
+	r.background.Go(r.supervise)
 	r.open()
 	r.startExperiment()
+	r.startLiveQueries()
 	r.began = time.Now()
 
-	var disturbers sync.WaitGroup
-	for _, s := range p {
-		a, _ := findAction(s.action)
-		group := &r.callers
-		if a.disturbs() {
-			group = &disturbers
-		}
-
-		r.pause(time.Until(r.began.Add(s.at)))
-		group.Go(func() { r.perform(a, s) })
-	}
-
 	overtime := time.AfterFunc(maxOvertime, func() {
-		r.abort(lawRecovery.violated("the run has not ended %v after its last step has begun", maxOvertime))
+		r.abort(lawRecovery.violated("a round has not ended %v after its last step has begun", maxOvertime))
 	})
 	defer overtime.Stop()
 
-	disturbers.Wait()
-	r.logf("all faults have ended")
-	r.callers.Go(r.repeatAcceptedCommands)
-	answered := make(chan struct{})
-	background.Go(func() {
-		r.callers.Wait()
-		close(answered)
-	})
+	var elapsed time.Duration
+	for _, round := range p.rounds() {
+		overtime.Reset(round.end() - elapsed + maxOvertime)
+		if err := r.performRound(round, elapsed); err != nil {
+			return err
+		}
 
-	// The pauses between retries double, so a consumer can wait for about as long as its fault has lasted.
-	timeout := harness.Timeout + time.Since(r.began)
-	if r.mutant != "" {
-		timeout /= 3 // a missing effect is expected, and the plans for mutants recover within seconds
+		elapsed = round.end()
 	}
 
-	if err := r.awaitLaws(timeout, answered); err != nil {
+	if err := r.checkLeaks(); err != nil {
 		return err
 	}
 
@@ -137,6 +126,43 @@ func (r *run) performAll(p plan) error {
 	}
 
 	return r.failOneEntry(p)
+}
+
+// performRound performs steps, and waits until all laws hold. elapsed is the plan's time at which the round begins.
+func (r *run) performRound(round plan, elapsed time.Duration) error {
+	began := time.Now()
+	var disturbers sync.WaitGroup
+	for _, s := range round {
+		a, _ := findAction(s.action)
+		group := &r.callers
+		if a.disturbs() {
+			group = &disturbers
+		}
+
+		r.pause(time.Until(began.Add(s.at - elapsed)))
+		group.Go(func() { r.perform(a, s) })
+	}
+
+	disturbers.Wait()
+	r.logf("all faults have ended")
+	r.callers.Go(r.repeatAcceptedCommands)
+	answered := make(chan struct{})
+	r.background.Go(func() {
+		r.callers.Wait()
+		close(answered)
+	})
+
+	// The pauses between retries double, so a consumer can wait for about as long as its fault has lasted.
+	timeout := harness.Timeout + time.Since(began)
+	if r.mutant != "" {
+		timeout /= 3 // a missing effect is expected, and the plans for mutants recover within seconds
+	}
+
+	if err := r.awaitLaws(timeout, answered); err != nil || !round.has(restAction) {
+		return err
+	}
+
+	return r.measure()
 }
 
 func (r *run) perform(a action, s step) {

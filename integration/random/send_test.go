@@ -49,8 +49,9 @@ func (r *run) send(s step, sub submission) (position string) {
 	return resp.Header.Get("Cqrs-Position")
 }
 
-// addCall adds a call to the journal, and returns its index.
+// addCall adds a call to the journal before it is sent, and returns its index.
 func (r *run) addCall(c call) (index int) {
+	c.sent = time.Now()
 	r.journal.record(func(f *facts) {
 		index = len(f.calls)
 		f.calls = append(f.calls, c)

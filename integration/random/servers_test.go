@@ -19,18 +19,21 @@ type servers struct {
 	cluster *containers.KafkaServer
 }
 
-// platform is a kind of servers.
+// platform is a kind of servers, with the size of its plans.
 type platform struct {
 	name    string
 	start   func(*testing.T) servers
 	brokers int
-	// scenes is the smallest number of disturbances in a plan. A plan has up to twice as many.
+	// scenes is the smallest number of disturbances in a plan or in a round. There are up to twice as many.
 	scenes int
+	// rounds is the number of rounds of a soak, and 0 for other plans.
+	rounds int
 }
 
 var (
 	embedded     = platform{name: "embedded", start: startEmbedded, brokers: 1, scenes: 4}
 	threeBrokers = platform{name: "containers", start: startContainers, brokers: 3, scenes: 15}
+	soak         = platform{name: "soak", start: startContainers, brokers: 3, scenes: 2, rounds: 30}
 )
 
 func startEmbedded(t *testing.T) servers {

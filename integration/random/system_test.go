@@ -38,6 +38,7 @@ type variant struct {
 	hasShortWindow bool
 	isKeyed        bool
 	hasFollowers   bool
+	isMeasured     bool
 	// mutant names a planted fault, or is empty.
 	mutant string
 }
@@ -152,7 +153,7 @@ func (s *system) settings(d deployment) []string {
 		window = shortWindowAge.String()
 	}
 
-	return []string{
+	settings := []string{
 		mutantEnv + "=" + s.mutant,
 		fmt.Sprint(bank.KeyedEnv, "=", s.isKeyed),
 		fmt.Sprint(bank.DeciderVersionEnv, "=", d.release.deciderVersion),
@@ -179,6 +180,12 @@ func (s *system) settings(d deployment) []string {
 		// With the default, no takeover would use a snapshot.
 		"CQRSFLOW_PROCESSOR_SNAPSHOT_EVENTS=20",
 	}
+	if s.isMeasured {
+		// The default cache would fill during the whole run, which looks like a leak.
+		settings = append(settings, "CQRSFLOW_PROCESSOR_CACHE_BYTES=2MiB")
+	}
+
+	return settings
 }
 
 // command runs a subcommand that connects to the servers. Its error contains the output.

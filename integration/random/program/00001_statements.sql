@@ -1,6 +1,6 @@
 -- +goose Up
 
--- The table has no key, so an event that is applied twice has two rows.
+-- The table has no key, so an event that is applied twice has two rows. The column applied has the order of the rows.
 CREATE TABLE statements (
     tenant         text    NOT NULL,
     account        text    NOT NULL,
@@ -9,5 +9,6 @@ CREATE TABLE statements (
     amount         integer NOT NULL,
     person         text    NOT NULL,
     name           text    NOT NULL,
-    schema_version integer NOT NULL
+    schema_version integer NOT NULL,
+    applied        bigint  GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME all_statements_applied)
 );
