@@ -203,18 +203,17 @@ var soakDisturbances = []string{
 	"backup", "rebuild", "pause", "retry", "settle", "defect", "endpoint",
 }
 
-// soaks generates long plans, which consist of rounds. A round has a few scenes, and ends with a rest.
+// soaks generates long plans, which consist of rounds. A round has a few scenes, and follows a rest.
 func soaks(on platform) *rapid.Generator[plan] {
 	return rapid.Custom(func(t *rapid.T) plan {
 		p := plan{{action: keyedAction}, {action: followersAction}}
 		for range on.rounds {
 			began := p.end()
+			p = append(p, step{at: began, action: restAction})
 			for _, s := range drawScenes(t, on, soakDisturbances).withLongerTraffic() {
 				s.at += began
 				p = append(p, s)
 			}
-
-			p = append(p, step{at: p.end(), action: restAction})
 		}
 
 		return p

@@ -27,14 +27,15 @@ const (
 	postgresConnections resource = "connections to PostgreSQL"
 )
 
-// allowances has the growth that is no leak, because buffers and pools grow on demand.
-var allowances = usage{
-	liveHeap:            24,
-	residentMemory:      128,
-	goroutines:          60,
-	openFiles:           40,
-	kafkaConnections:    25,
-	postgresConnections: 10,
+// allowances has the growth in percent that is no leak. Buffers and pools grow on demand. The number of idle
+// connections depends on how long a round has taken, so it can halve on a busy machine.
+var allowances = map[resource]int{
+	liveHeap:            50,
+	residentMemory:      50,
+	goroutines:          10,
+	openFiles:           50,
+	kafkaConnections:    100,
+	postgresConnections: 100,
 }
 
 // usage has an amount of each resource.
@@ -126,12 +127,13 @@ func checkGrowth(samples []usage) error {
 	for name, allowance := range allowances {
 		early := sortedAmounts(samples[size:2*size], name)[size/2]
 		late := sortedAmounts(samples[len(samples)-size:], name)[0]
+		limit := early + early*allowance/100
 		switch {
 		case early == 0 || late == 0:
 			errs = append(errs, fmt.Errorf("a step has failed: the %s are not measured", name))
-		case late > early+allowance:
+		case late > limit:
 			errs = append(errs, lawLeaks.violated("the %s have grown from %d to %d, want at most %d",
-				name, early, late, early+allowance))
+				name, early, late, limit))
 		}
 	}
 
@@ -165,7 +167,7 @@ func TestTheLawOfLeaksCanFail(t *testing.T) {
 
 	for name, allowance := range allowances {
 		t.Run(string(name), func(t *testing.T) {
-			leak := func(round int) int { return 50 + round*allowance/10 }
+			leak := func(round int) int { return 1000 + 3*round*allowance }
 			assertVerdict(t, string(name)+" have grown", checkGrowth(series(name, leak)))
 		})
 	}

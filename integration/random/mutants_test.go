@@ -264,6 +264,18 @@ var mutants = []mutant{
 		}},
 		needs: rollsBackUndisturbed,
 	},
+	{
+		name: "a projection does not merge its partitions by time",
+		laws: []law{lawOrder},
+		edits: []edit{{
+			file: "consumers/internal/runner/merge.go",
+			old:  "return a.at.Compare(b.at)",
+			new:  "if MUTANT { return 0 }; return a.at.Compare(b.at)",
+		}},
+		needs: func(p plan) bool {
+			return p.has(keyedAction, "lose-database") && !p.has(tears.name) && !p.has("wrong-clock")
+		},
+	},
 }
 
 // rollsBackUndisturbed selects the plans with a rollback that can work, and without a step that excuses a late switch.
@@ -394,6 +406,6 @@ func TestMutants(t *testing.T) {
 // A change of the code that a mutant edits fails this test, and not only the slow one.
 func TestEachMutantCanBePlanted(t *testing.T) {
 	sources := overlay{}
-	require.NoError(t, allowShortWindow(sources))
+	require.NoError(t, adaptSources(sources))
 	require.NoError(t, plantMutants(sources))
 }

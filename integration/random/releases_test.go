@@ -80,8 +80,20 @@ func buildReleases(p plan, hasMutants bool) (err error) {
 
 func removeReleases() { _ = os.RemoveAll(builds.dir) }
 
-// allowShortWindow makes the only change between the program under test and a release. The window normally lasts at
-// least as long as a signature, which is longer than a run. With the default window, the change has no effect.
+// adaptSources makes the only changes between the program under test and a release.
+func adaptSources(sources overlay) error {
+	return errors.Join(allowShortWindow(sources), ignoreAppliedOrder(sources))
+}
+
+// ignoreAppliedOrder makes `verify` skip the column that the law of the order reads. A replay can number the rows
+// differently, because concurrent commands have no order.
+func ignoreAppliedOrder(sources overlay) error {
+	const file = "consumers/internal/postgres/tables.go"
+	return sources.apply(edit{file, "t.omit(hints)", `t.omit(append(hints, "applied"))`})
+}
+
+// allowShortWindow lowers the minimum of the deduplication window, which normally lasts at least as long as a
+// signature, and so longer than a run. With the default window, the change has no effect.
 func allowShortWindow(sources overlay) error {
 	const file = "producer/internal/processor/config.go"
 	lowerLimit := edit{file, "case c.WindowAge < time.Minute:", "case c.WindowAge < time.Second:"}
@@ -91,7 +103,7 @@ func allowShortWindow(sources overlay) error {
 
 func (b build) compile() error {
 	sources := overlay{}
-	if err := allowShortWindow(sources); err != nil {
+	if err := adaptSources(sources); err != nil {
 		return err
 	}
 

@@ -145,7 +145,11 @@ func (r *run) performRound(round plan, elapsed time.Duration) error {
 
 	disturbers.Wait()
 	r.logf("all faults have ended")
-	r.callers.Go(r.repeatAcceptedCommands)
+	isLast := !round.has(restAction)
+	if isLast {
+		r.callers.Go(r.repeatAcceptedCommands)
+	}
+
 	answered := make(chan struct{})
 	r.background.Go(func() {
 		r.callers.Wait()
@@ -153,12 +157,12 @@ func (r *run) performRound(round plan, elapsed time.Duration) error {
 	})
 
 	// The pauses between retries double, so a consumer can wait for about as long as its fault has lasted.
-	timeout := harness.Timeout + time.Since(began)
+	timeout := harness.Timeout + time.Since(r.began)
 	if r.mutant != "" {
 		timeout /= 3 // a missing effect is expected, and the plans for mutants recover within seconds
 	}
 
-	if err := r.awaitLaws(timeout, answered); err != nil || !round.has(restAction) {
+	if err := r.awaitLaws(timeout, answered); err != nil || isLast {
 		return err
 	}
 
