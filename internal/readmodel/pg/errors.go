@@ -28,7 +28,7 @@ func IsUnreachable(err error) bool {
 		network    net.Error
 	)
 	switch {
-	case errors.As(err, &connectErr):
+	case errors.As(err, &connectErr), errors.Is(err, pgconn.ErrConnClosed):
 		return true
 	case err == nil, SQLState(err) != "":
 		return false

@@ -17,6 +17,7 @@ func TestUnreachable(t *testing.T) {
 	for _, err := range []error{
 		connect, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, puddle.ErrClosedPool,
 		&net.OpError{Err: errors.New("refused")},
+		pgconn.ErrConnClosed,
 	} {
 		if err = fmt.Errorf("query: %w", err); !IsUnreachable(err) || SQLState(err) != "" {
 			t.Errorf("%v: got Unreachable %v and the code %q, want true and no code", err, IsUnreachable(err),
