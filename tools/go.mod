@@ -4,7 +4,7 @@ module github.com/cqrsflow/cqrsflow/tools
 go 1.27.0
 
 require (
-	buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go v1.36.12-20260825204119-511051f7f437.2
+	buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go v1.36.12-20261204210525-474a40234d2e.2
 	github.com/jhump/protoreflect/v2 v2.0.1
 )
 

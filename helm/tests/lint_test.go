@@ -3,8 +3,8 @@ package cqrsflow_test
 import (
 	"testing"
 
-	"helm.sh/helm/v3/pkg/lint"
-	"helm.sh/helm/v3/pkg/lint/support"
+	"helm.sh/helm/v4/pkg/chart/v2/lint"
+	"helm.sh/helm/v4/pkg/chart/v2/lint/support"
 	"sigs.k8s.io/yaml"
 )
 
@@ -15,7 +15,7 @@ func TestLint(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, m := range lint.AllWithKubeVersion(chartDir, values, "prod", nil).Messages {
+	for _, m := range lint.RunAll(chartDir, values, "prod").Messages {
 		if m.Severity >= support.WarningSev {
 			t.Error(m)
 		}

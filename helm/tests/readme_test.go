@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"gopkg.in/yaml.v3"
-	"helm.sh/helm/v3/pkg/strvals"
+	"go.yaml.in/yaml/v4"
+	"helm.sh/helm/v4/pkg/strvals"
 )
 
 var update = flag.Bool("update", false, "write README.md from values.yaml")

@@ -7,10 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/chart/common/util"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/engine"
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
@@ -93,12 +94,12 @@ func (k cluster) texts(t *testing.T, values ...string) (map[string]string, error
 			t.Fatalf("%v\n%s", err, v)
 		}
 
-		merged = chartutil.MergeTables(m, merged)
+		merged = util.MergeTables(m, merged)
 	}
 
-	caps := chartutil.DefaultCapabilities.Copy()
+	caps := common.DefaultCapabilities.Copy()
 	caps.APIVersions = slices.Concat(caps.APIVersions, k.apis)
-	vals, err := chartutil.ToRenderValues(c, merged, chartutil.ReleaseOptions{
+	vals, err := util.ToRenderValues(c, merged, common.ReleaseOptions{
 		Name:      "shop",
 		Namespace: "prod",
 		IsInstall: !k.isUpgrade,
@@ -108,7 +109,7 @@ func (k cluster) texts(t *testing.T, values ...string) (map[string]string, error
 		return nil, err
 	}
 
-	return engine.Engine{Strict: true}.Render(c, vals)
+	return engine.Engine{Strict: true}.RenderWithContext(t.Context(), c, vals)
 }
 
 // render renders the chart with values over least, and decodes every object strictly: an unknown field fails the test.

@@ -2,7 +2,7 @@ module github.com/DataDog/zstd
 
 go 1.27.0
 
-require github.com/klauspost/compress v1.20.5
+require github.com/klauspost/compress v1.21.1
 
 // A workspace searches all indirect requirements for each package. These old ones provide none that cqrsflow uses. The
 // first would make imports ambiguous, and the second would be downloaded in vain.

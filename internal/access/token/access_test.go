@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
@@ -87,6 +88,25 @@ func TestIssuedTokensAreVerified(t *testing.T) {
 	_, second, err := f.issuer.Issue("u-1", "s-1", nil, nil, now)
 	if err != nil || second.ID == issued.ID || len(issued.ID) != 22 {
 		t.Errorf("IDs %q and %q, %v", issued.ID, second.ID, err)
+	}
+}
+
+// A JWKS document and a token can each use either name of the algorithm (RFC 9864).
+func TestEd25519IsAnotherNameOfEdDSA(t *testing.T) {
+	f := newFixture(t)
+	published, err := f.folder.Keys().JWKS()
+	require.NoError(t, err)
+
+	for _, alg := range []string{"EdDSA", "Ed25519"} {
+		keys, err := parseJWKS([]byte(strings.Replace(string(published), "EdDSA", alg, 1)))
+		require.NoError(t, err, alg)
+		require.Equal(t, f.key.Public(), keys["k1"], alg)
+
+		for key, want := range map[*ed25519.PrivateKey]error{&f.key: nil, new(newKey(t)): ErrRejected} {
+			token := forge(t, object{"alg": alg}, nil, func(signed []byte) []byte { return ed25519.Sign(*key, signed) })
+			_, err = f.verifier.Verify(t.Context(), token)
+			require.ErrorIs(t, err, want, alg)
+		}
 	}
 }
 

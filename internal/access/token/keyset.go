@@ -11,8 +11,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lestrrat-go/jwx/v3/jwa"
-	"github.com/lestrrat-go/jwx/v3/jwk"
+	"github.com/lestrrat-go/jwx/v4/jwa"
+	"github.com/lestrrat-go/jwx/v4/jwk"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
@@ -41,7 +41,7 @@ func (s *KeySet) IDs() []string {
 func (s *KeySet) JWKS() ([]byte, error) {
 	set := jwk.NewSet()
 	for _, id := range s.IDs() {
-		key, err := jwk.Import(s.public[id])
+		key, err := jwk.Import[jwk.Key](s.public[id])
 		if err != nil {
 			return nil, fmt.Errorf("key %s as a JWK: %w", id, err)
 		}
@@ -73,8 +73,7 @@ func parseJWKS(doc []byte) (map[string]crypto.PublicKey, error) {
 	}
 
 	keys := map[string]crypto.PublicKey{}
-	for i := range set.Len() {
-		key, _ := set.Key(i)
+	for _, key := range set.All() {
 		id, _ := key.KeyID()
 		use, hasUse := key.KeyUsage()
 		hasOtherUse := hasUse && use != jwk.ForSignature.String()
@@ -86,8 +85,8 @@ func parseJWKS(doc []byte) (map[string]crypto.PublicKey, error) {
 			return nil, fmt.Errorf("%w: the JWKS document contains the private key %s", event.ErrMalformed, id)
 		}
 
-		var public any
-		if err := jwk.Export(key, &public); err != nil || len(algorithms(public)) == 0 {
+		public, err := jwk.Export[any](key)
+		if err != nil || len(algorithms(public)) == 0 {
 			continue
 		}
 
@@ -109,7 +108,7 @@ const minRSA = 2048
 func algorithms(key crypto.PublicKey) []string {
 	switch k := key.(type) {
 	case ed25519.PublicKey:
-		return []string{"EdDSA"}
+		return []string{"EdDSA", "Ed25519"} // RFC 9864 replaces the first name with the second.
 	case *ecdsa.PublicKey:
 		if k.Curve == elliptic.P256() {
 			return []string{"ES256"}

@@ -22,9 +22,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/lestrrat-go/jwx/v3/jwa"
-	"github.com/lestrrat-go/jwx/v3/jwk"
-	"github.com/lestrrat-go/jwx/v3/jws"
+	"github.com/lestrrat-go/jwx/v4/jwa"
+	"github.com/lestrrat-go/jwx/v4/jwk"
+	"github.com/lestrrat-go/jwx/v4/jws"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
@@ -76,7 +76,7 @@ func publicKeys(t *testing.T) []any {
 	out := []any{object{"kty": "XYZ", "kid": "new"}}
 	for _, alg := range []string{"RS256", "ES256", "EdDSA"} {
 		for _, use := range []string{"sig", "enc"} {
-			key, err := jwk.Import(testKeys()[alg].Public())
+			key, err := jwk.Import[jwk.Key](testKeys()[alg].Public())
 			if err == nil {
 				err = errors.Join(key.Set("kid", use+alg), key.Set("use", use))
 			}
@@ -430,7 +430,7 @@ func TestAlgorithmsOfProviders(t *testing.T) {
 		}
 	}
 
-	public, err := jwk.Import(testKeys()["RS256"].Public())
+	public, err := jwk.Import[jwk.Key](testKeys()["RS256"].Public())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lestrrat-go/jwx/v3/jwa"
-	"github.com/lestrrat-go/jwx/v3/jwt"
+	"github.com/lestrrat-go/jwx/v4/jwa"
+	"github.com/lestrrat-go/jwx/v4/jwt"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access/authn"
@@ -177,13 +177,13 @@ func (v *Verifier) parse(ctx context.Context, token string) (*verifiedToken, err
 		jwt.WithRequiredClaim(jwt.SubjectKey),
 	)
 	switch {
-	case errors.Is(err, jwt.InvalidAudienceError()):
+	case errors.Is(err, jwt.InvalidAudienceError{}):
 		return nil, reject("its audience is %.200q, not %q", rawClaims["aud"], issuer.audience)
-	case errors.Is(err, jwt.TokenExpiredError()):
+	case errors.Is(err, jwt.TokenExpiredError{}):
 		return nil, reject("it has expired; refresh it, or log in again")
-	case errors.Is(err, jwt.TokenNotYetValidError()), errors.Is(err, jwt.InvalidIssuedAtError()):
+	case errors.Is(err, jwt.TokenNotYetValidError{}), errors.Is(err, jwt.InvalidIssuedAtError{}):
 		return nil, reject("its claim nbf or iat is in the future; check the clock of its issuer")
-	case errors.Is(err, jwt.MissingRequiredClaimError()):
+	case errors.Is(err, jwt.MissingRequiredClaimError{}):
 		return nil, reject("it lacks one of the claims exp, iat and sub")
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrRejected, err)
