@@ -18,7 +18,7 @@ step "server images"
 # Where images cannot be pulled, a script in a folder beside the checkout builds them. IMAGES sets another folder.
 IMAGES=${IMAGES:-../shared/images}
 if [ -x "$IMAGES/build.sh" ]; then
-  "$IMAGES/build.sh"
+  bash -c '. "$0"; kafka 4.4.0' "$IMAGES/build.sh" # By itself, it builds an older Kafka.
   # The image of testcontainers' reaper cannot be pulled either, and Docker runs on this host.
   export TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1
 else

@@ -6,7 +6,7 @@
 //
 // These platforms are tested on real servers. The fault tests kill and freeze processes and servers under load.
 //
-//   - Apache Kafka 4.3: all tests.
+//   - Apache Kafka 4.4: all tests.
 //   - Apache Kafka 3.9, and 4.3 with transaction.version=1: late and duplicated requests. Fault tests on 3.9.
 //   - Three brokers: each broker killed, frozen and restarted. Fault tests.
 //   - Kafka with ACLs: exactly the ACLs that doctor lists, and topics that another user has created. Fault tests.

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	kafkaImage    = "apache/kafka:4.3.1"
+	kafkaImage    = "apache/kafka:4.4.0"
 	postgresImage = "postgres:18"
 )
 

@@ -17,7 +17,7 @@ import (
 // cannot reach the clients' address from inside the container. With one listener, transactions would hang.
 func Kafka() Spec {
 	return Spec{
-		Name: "Kafka", Image: "apache/kafka:4.3.1", ImageEnv: "CQRSFLOW_KAFKA_IMAGE", Port: 9092,
+		Name: "Kafka", Image: "apache/kafka:4.4.0", ImageEnv: "CQRSFLOW_KAFKA_IMAGE", Port: 9092,
 		Env: map[string]string{
 			"KAFKA_NODE_ID":                          "1",
 			"KAFKA_PROCESS_ROLES":                    "broker,controller",

@@ -2,7 +2,7 @@
 # Usage: build.sh JAR
 # Builds the broker's plugin for TestTieredStorage. Needs a JDK and Maven.
 set -euo pipefail
-version=4.3.1
+version=4.4.0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
