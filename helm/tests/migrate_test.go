@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
+	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -167,6 +168,28 @@ func TestJobsUseOnlyObjectsOfHooks(t *testing.T) {
 				t.Errorf("%s has the delete policy %q, want before-hook-creation", o, policy)
 			}
 		}
+	}
+}
+
+// Stopping the roles must not need `kubectl scale`, which can make an upgrade with Helm 4 fail.
+func TestValuesCanStopAllRoles(t *testing.T) {
+	values := "roles:"
+	for _, role := range []string{"gateway", "command", "api", "project", "react", "identity"} {
+		values += "\n  " + role + ": {replicas: 0, autoscaling: {type: none}}"
+	}
+
+	var replicas []int32
+	for _, o := range render(t, values) {
+		switch workload := o.typed.(type) {
+		case *appsv1.Deployment:
+			replicas = append(replicas, *workload.Spec.Replicas)
+		case *appsv1.StatefulSet:
+			replicas = append(replicas, *workload.Spec.Replicas)
+		}
+	}
+
+	if want := make([]int32, 5); !slices.Equal(replicas, want) {
+		t.Errorf("the workloads have %v pods, want %v", replicas, want)
 	}
 }
 

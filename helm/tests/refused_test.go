@@ -207,7 +207,7 @@ func TestRefused(t *testing.T) {
 		},
 		"a prefix that Kafka refuses": {"prefix: 'a b'", "write 1 to 60 letters"},
 		"and one that search refuses": {"prefix: ReviewC", "set prefix=reviewc"},
-		"nothing that runs":           {"defaults: {replicas: 0}", "set at least 1"},
+		"nothing that runs":           {"defaults: {replicas: 0}", "set roles.NAME.replicas=0"},
 		"no quantity": {
 			"defaults: {resources: {limits: {memory: 1gb}}}",
 			"resources.limits.memory (or that of defaults) is 1gb: write a Kubernetes quantity, such as 512Mi or 1Gi",

@@ -116,7 +116,7 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- fail (printf "topics.commandRetention is %s: set at least 24h, or -1s to keep them forever" $retention) -}}
 {{- end -}}
 {{- if eq (int $values.defaults.replicas) 0 -}}
-{{- fail (printf "defaults.replicas is 0, so nothing would run: set at least 1. To stop one role, set roles.NAME.replicas=0; to stop all for a while, run kubectl scale --replicas=0 deployment,statefulset -l app.kubernetes.io/instance=%s" .root.Release.Name) -}}
+{{- fail "defaults.replicas is 0, so nothing would run: set at least 1. To stop roles, set roles.NAME.replicas=0 and roles.NAME.autoscaling.type=none for each of them" -}}
 {{- end -}}
 {{- if and $values.identity.mailTemplates.files $values.identity.mailTemplates.existingConfigMap -}}
 {{- fail "identity.mailTemplates has both files and existingConfigMap: set only one of them" -}}
