@@ -70,19 +70,28 @@ func start(scripts string) (*kubernetes, error) {
 		return nil, fmt.Errorf("up.sh did not print the path of the kubeconfig: %s", out)
 	}
 
-	k.env = append(k.env, "KUBECONFIG="+m[1])
+	// The version of Helm is that of the chart's other tests.
+	helm, err := k.run("", "go", "-C", "../../helm/tests", "tool", "-n", "helm")
+	if err != nil {
+		return nil, err
+	}
+
+	path := os.Getenv("PATH")
 	if m[2] != "" {
-		k.env = append(k.env, "PATH="+m[2]+":"+os.Getenv("PATH"))
-		if err := os.Setenv("PATH", m[2]+":"+os.Getenv("PATH")); err != nil { // exec searches this one
-			return nil, err
-		}
+		path = m[2] + ":" + path
+	}
+
+	path = filepath.Dir(helm) + ":" + path
+	k.env = append(k.env, "KUBECONFIG="+m[1], "PATH="+path)
+	if err := os.Setenv("PATH", path); err != nil { // exec searches this one
+		return nil, err
 	}
 
 	if _, err := k.run("", "make", "-s", "-C", "../..", "image", "VERSION=cluster-1"); err != nil {
 		return nil, err
 	}
 
-	if _, err := k.run("", filepath.Join(scripts, "load.sh"), "cqrsflow:cluster-1", "apache/kafka:4.3.1", "postgres:18",
+	if _, err := k.run("", filepath.Join(scripts, "load.sh"), "cqrsflow:cluster-1", "apache/kafka:4.4.0", "postgres:18",
 		"docker.elastic.co/elasticsearch/elasticsearch:8.19.21"); err != nil {
 		return nil, err
 	}
