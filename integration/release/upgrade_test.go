@@ -64,6 +64,7 @@ func checkDataOpens(t *testing.T, servers harness.Servers, built programs) {
 		fresh.must(t, "migrate")
 		fresh.serve(t, built.current, "current")
 		assert.ElementsMatch(t, fresh.tables(t), d.tables(t), "a new database (A) and the upgraded one (B) differ")
+		assert.Empty(t, d.tablesWithoutReplicaIdentity(t), "logical replication forbids updates and deletions in these")
 	})
 
 	t.Run("from a backup", func(t *testing.T) {
@@ -230,5 +231,16 @@ func (s *system) tables(t *testing.T) []string {
 		SELECT regexp_replace(name || ': ' || definition, '`+s.Prefix+`|_v\d+', '', 'g') FROM parts`)
 	require.NoError(t, err)
 	require.NotEmpty(t, found)
+	return found
+}
+
+// tablesWithoutReplicaIdentity returns those of cqrsflow's own tables whose rows logical replication cannot identify.
+// The table visits belongs to the application.
+func (s *system) tablesWithoutReplicaIdentity(t *testing.T) []string {
+	found, err := s.query(t, `
+		SELECT nspname || '.' || relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+		WHERE relkind = 'r' AND starts_with(nspname, '`+s.Prefix+`') AND relname <> 'visits'
+			AND relreplident <> 'f' AND pg_get_replica_identity_index(c.oid) IS NULL`)
+	require.NoError(t, err)
 	return found
 }

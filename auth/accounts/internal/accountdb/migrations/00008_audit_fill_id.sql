@@ -1,0 +1,2 @@
+-- +goose Up
+UPDATE audit SET id = DEFAULT WHERE id IS NULL;
