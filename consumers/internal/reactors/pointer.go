@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
@@ -198,11 +198,7 @@ func pointerTo(e *event.Envelope, isReadAgain bool) pointer {
 
 // failed returns the pointer after a further attempt has failed with err.
 func (p pointer) failed(err error) pointer {
-	p.Reason = err.Error()
-	if len(p.Reason) > maxReasonBytes {
-		p.Reason = strings.ToValidUTF8(p.Reason[:maxReasonBytes], "")
-	}
-
+	p.Reason = bounded.Bytes(err.Error(), maxReasonBytes)
 	p.Attempts++
 	p.Retry = false
 	return p

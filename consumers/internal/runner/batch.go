@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
@@ -349,15 +349,10 @@ func rejectedLetter(stream event.StreamKey, offset int64, err error, attempts in
 		err = rejection.Err
 	}
 
-	reason := err.Error()
-	if len(reason) > maxReasonBytes {
-		reason = strings.ToValidUTF8(reason[:maxReasonBytes], "") // the cut may split a character
-	}
-
 	return readmodel.DeadLetter{
 		Stream:         stream,
 		Offset:         offset,
-		Reason:         reason,
+		Reason:         bounded.Bytes(err.Error(), maxReasonBytes),
 		Attempts:       attempts,
 		IsDependent:    errors.Is(err, ErrDependent),
 		DeadLetteredAt: time.Now(),

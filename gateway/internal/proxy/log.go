@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
@@ -53,8 +54,8 @@ func (g *Gateway) logRequest(call *call) {
 	}
 
 	attrs := []slog.Attr{
-		slog.String("method", truncate(call.r.Method)),
-		slog.String("path", truncate(path)),
+		slog.String("method", bounded.Abbreviate(call.r.Method, maxLoggedBytes)),
+		slog.String("path", bounded.Abbreviate(path, maxLoggedBytes)),
 		slog.String("route", pattern),
 		slog.Int("status", call.w.Status),
 		slog.Int64("bytes", call.w.Bytes),
@@ -97,12 +98,5 @@ func (g *Gateway) logRequest(call *call) {
 	}
 }
 
-// truncate limits the length of texts from clients.
-func truncate(s string) string {
-	const maxLength = 256
-	if len(s) > maxLength {
-		return strings.ToValidUTF8(s[:maxLength], "") + "…"
-	}
-
-	return s
-}
+// maxLoggedBytes limits the length of texts from clients.
+const maxLoggedBytes = 256

@@ -13,6 +13,12 @@ func TestClip(t *testing.T) {
 	assert.Equal(t, longest+"…", Clip([]byte(longest+"b")))
 }
 
+func TestCutsLeaveNoHalfCharacter(t *testing.T) {
+	assert.Equal(t, "aä", Abbreviate("aä", 3))
+	assert.Equal(t, "ä", Bytes("äö", 3))
+	assert.Equal(t, "ä…", Abbreviate("äö", 3))
+}
+
 func TestRunes(t *testing.T) {
 	for text, want := range map[string]string{"": "", "abc": "abc", "abcd": "abc", "äöü": "äöü", "äöüß": "äöü"} {
 		assert.Equal(t, want, Runes(text, 3))

@@ -2,9 +2,9 @@ package processor
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
@@ -79,10 +79,4 @@ func trimOutcome(outcome *wire.Outcome, maxBytes int) {
 
 // truncateText limits the length of a text in an outcome. If the broker rejected the outcome as too large, the command
 // would be decided again and again.
-func truncateText(s string) string {
-	if len(s) <= maxTextBytes {
-		return s
-	}
-
-	return strings.ToValidUTF8(s[:maxTextBytes], "") + "…"
-}
+func truncateText(s string) string { return bounded.Abbreviate(s, maxTextBytes) }

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access/token"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
@@ -237,20 +238,13 @@ func decodeProblem(err error, into any) *api.Problem {
 	}
 
 	if _, name, ok := strings.Cut(err.Error(), "unknown field "); ok {
-		field := strings.Trim(name, `"`)
-		if len(field) > maxQuotedField {
-			field = field[:maxQuotedField]
-		}
-
-		field = strings.ToValidUTF8(field, "")
 		return api.NewProblem(api.CodeMalformed, "The body has an unknown field.", event.FieldError{
-			Field:   field,
+			Field:   bounded.Bytes(strings.Trim(name, `"`), maxQuotedField),
 			Message: "there is no such field; there are " + strings.Join(jsonFieldNames(into), ", "),
 		})
 	}
 
-	var typeErr *json.UnmarshalTypeError
-	if errors.As(err, &typeErr) && typeErr.Field != "" {
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && typeErr.Field != "" {
 		return api.NewProblem(api.CodeMalformed, "A field has a value of the wrong type.", event.FieldError{
 			Field:   typeErr.Field,
 			Message: "must be " + describeJSONType(typeErr.Type),

@@ -11,6 +11,7 @@ import (
 
 	typev1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/auth/accounts/internal/schemas/cqrsflow/accounts/user/v1"
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
@@ -59,11 +60,7 @@ func deviceLabel(agent string) string {
 
 		return r
 	}, agent)
-	if len(agent) > maxBytes {
-		agent = strings.ToValidUTF8(agent[:maxBytes], "")
-	}
-
-	return agent
+	return bounded.Bytes(agent, maxBytes)
 }
 
 // rememberDevice records the device that has just logged in, and sets or renews its cookie. The state argument is the
