@@ -4,22 +4,40 @@ package strictjson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 )
 
 // ErrTrailingData reports that something follows the JSON value.
 var ErrTrailingData = errors.New("there is more after the value")
 
+// callerOptions are the rules of encoding/json, without those that silently discard or replace a value.
+var callerOptions = jsonv2.JoinOptions(
+	json.DefaultOptionsV1(),
+	json.ReportErrorsWithLegacySemantics(false), // They do not name a duplicate key.
+	jsonv2.RejectUnknownMembers(true),
+	jsontext.AllowDuplicateNames(false),
+	jsontext.AllowInvalidUTF8(false),
+)
+
 // Decode decodes one JSON value into target, which must be a pointer. It rejects unknown fields of structs, anything
-// but white space after the value (ErrTrailingData), and duplicate keys in an object (DuplicateError). Duplicate keys
+// but white space after the value (ErrTrailingData), and two keys for one field or map entry (DuplicateError). These
 // are dangerous because a proxy that inspects the request could use the first value, while encoding/json uses the last.
-// It also calls CheckUnicode. Other errors come from encoding/json.
+// It also rejects what CheckUnicode rejects. Other errors come from encoding/json.
 func Decode(data []byte, target any) error {
+	strictErr := jsonv2.Unmarshal(data, target, callerOptions)
+	if strictErr == nil {
+		return nil
+	}
+
+	// Unlike version 2, encoding/json continues after a wrong member, so that the caller can use the other fields.
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(target); err != nil {
@@ -30,11 +48,12 @@ func Decode(data []byte, target any) error {
 		return ErrTrailingData
 	}
 
-	if err := checkUniqueKeys(data); err != nil {
-		return err
+	syntax, ok := errors.AsType[*jsontext.SyntacticError](strictErr)
+	if ok && errors.Is(syntax, jsontext.ErrDuplicateName) {
+		return &DuplicateError{Key: syntax.JSONPointer.LastToken()}
 	}
 
-	return CheckUnicode(data)
+	return cmp.Or(CheckUnicode(data), Shorten(strictErr))
 }
 
 // Shorten returns a decoder's error without the end of a long text. Decoders quote names and values in full.
@@ -45,7 +64,7 @@ func Shorten(err error) error {
 		return err
 	}
 
-	return errors.New(strings.ToValidUTF8(text[:maxBytes], "") + "…")
+	return errors.New(bounded.Abbreviate(text, maxBytes))
 }
 
 // CheckUnicode returns an error if a valid JSON value contains invalid UTF-8 or half a surrogate pair. encoding/json
@@ -56,34 +75,6 @@ func CheckUnicode(data []byte) error {
 	}
 
 	return nil
-}
-
-// checkUniqueKeys reads a valid JSON value, and returns an error if any object in it has a duplicate key. Keys of the
-// outermost object are compared without regard to case, because encoding/json matches struct fields that way. Nested
-// objects can be maps, so their keys are compared exactly.
-func checkUniqueKeys(data []byte) error {
-	decoder := jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowInvalidUTF8(true))
-	outermostKeys := map[string]bool{}
-	for {
-		token, err := decoder.ReadToken()
-		if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
-			return &DuplicateError{Key: syntax.JSONPointer.LastToken()}
-		}
-		if err != nil || decoder.StackDepth() == 0 {
-			return err
-		}
-
-		kind, tokens := decoder.StackIndex(1)
-		if isOutermostKey := decoder.StackDepth() == 1 && kind == '{' && tokens%2 == 1; isOutermostKey {
-			// Converting twice also unifies letters with two lower-case forms, such as s and ſ.
-			key := strings.ToLower(strings.ToUpper(token.String()))
-			if outermostKeys[key] {
-				return &DuplicateError{Key: token.String()}
-			}
-
-			outermostKeys[key] = true
-		}
-	}
 }
 
 // DuplicateError reports a key that occurs twice in an object.
