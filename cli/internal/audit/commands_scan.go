@@ -120,7 +120,7 @@ func (s *commandScan) merge(ctx context.Context, commands partitionlog.Span, gro
 
 	var names record.Names
 	nextOutcome := s.firstOutcome
-	for rec, err := range records(ctx, s.source.Client, commands) {
+	for rec, err := range partitionlog.Records(ctx, s.source.Client, commands) {
 		if err != nil {
 			return err
 		}
@@ -165,7 +165,8 @@ func (s *commandScan) merge(ctx context.Context, commands partitionlog.Span, gro
 func (s *commandScan) readDecisions(ctx context.Context) iter.Seq2[*decision, error] {
 	return func(yield func(*decision, error) bool) {
 		var names record.Names
-		for rec, err := range records(ctx, s.source.Client, s.source.Span(s.source.Topics.Outcomes, s.firstOutcome)) {
+		span := s.source.Span(s.source.Topics.Outcomes, s.firstOutcome)
+		for rec, err := range partitionlog.Records(ctx, s.source.Client, span) {
 			if err != nil {
 				yield(nil, err)
 				return
@@ -255,14 +256,4 @@ func (s *commandScan) removeExpired(ctx context.Context, admin *kadm.Client) err
 	s.checked -= removed
 	s.unchecked += removed
 	return nil
-}
-
-// records iterates over the committed records of a span. A record is valid only during its iteration.
-func records(ctx context.Context, client *kgo.Client, span partitionlog.Span) iter.Seq2[*kgo.Record, error] {
-	return func(yield func(*kgo.Record, error) bool) {
-		_, err := partitionlog.Find(ctx, client, span, func(rec *kgo.Record) bool { return !yield(rec, nil) })
-		if err != nil {
-			yield(nil, err)
-		}
-	}
 }

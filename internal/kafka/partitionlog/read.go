@@ -16,6 +16,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"path"
 	"slices"
 	"sync"
@@ -189,4 +190,14 @@ func Find(ctx context.Context, client *kgo.Client, span Span, match func(*kgo.Re
 	}
 
 	return false, err
+}
+
+// Records iterates over the records that Read would visit. A record is valid only during its iteration. An error ends
+// the sequence.
+func Records(ctx context.Context, client *kgo.Client, span Span) iter.Seq2[*kgo.Record, error] {
+	return func(yield func(*kgo.Record, error) bool) {
+		if _, err := Find(ctx, client, span, func(rec *kgo.Record) bool { return !yield(rec, nil) }); err != nil {
+			yield(nil, err)
+		}
+	}
 }

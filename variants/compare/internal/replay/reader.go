@@ -1,8 +1,8 @@
 package replay
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 
@@ -14,39 +14,34 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
-// spanReader returns the committed records of a span one by one. It is not safe for concurrent use.
+// spanReader returns the committed records of a span one by one, and reports its progress. It is not safe for
+// concurrent use.
 type spanReader struct {
 	// nextRecord returns the next record, or nil at the end. Its errors are those of partitionlog.Read.
 	nextRecord func() (*kgo.Record, error)
 	close      func()
 }
 
-// errClosed ends the read of a spanReader.
-var errClosed = errors.New("the reader has been closed")
-
 // newSpanReader returns a reader that must be closed. It calls onRead with the number of offsets that it has read since
 // the last call.
 func newSpanReader(ctx context.Context, client *kgo.Client, span partitionlog.Span, onRead func(int64)) spanReader {
-	var readErr error
-	next, stop := iter.Pull(func(yield func(*kgo.Record) bool) {
-		position := span.From
-		readErr = partitionlog.Read(ctx, client, span, nil, func(rec *kgo.Record) error {
-			onRead(rec.Offset + 1 - position)
-			position = rec.Offset + 1
-			if !yield(kafkaclient.CloneRecord(rec)) {
-				return errClosed
-			}
-
-			return ctx.Err()
-		})
-		if readErr == nil {
-			onRead(span.To - position)
-		}
-	})
-
+	next, stop := iter.Pull2(partitionlog.Records(ctx, client, span))
+	position := span.From
 	nextRecord := func() (*kgo.Record, error) {
-		rec, _ := next()
-		return rec, readErr
+		rec, err, more := next()
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+
+		end := span.To
+		if more {
+			end = rec.Offset + 1
+			rec = kafkaclient.CloneRecord(rec)
+		}
+
+		onRead(end - position)
+		position = end
+		return rec, nil
 	}
 	return spanReader{nextRecord: nextRecord, close: stop}
 }
