@@ -4,7 +4,6 @@ import (
 	"os"
 	"testing"
 
-	"github.com/bufbuild/protocompile"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/connectors/registry"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/prototest"
 )
 
 const (
@@ -24,12 +24,7 @@ const (
 // newMessage compiles a file, and returns an empty message of a type in it. The path has the names of nested messages.
 func newMessage(t *testing.T, text string, path ...protoreflect.Name) *dynamicpb.Message {
 	t.Helper()
-	sources := &protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(map[string]string{"a": text})}
-	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(sources)}
-	files, err := compiler.Compile(t.Context(), "a")
-	require.NoError(t, err)
-
-	message := files[0].Messages().ByName(path[0])
+	message := prototest.Messages(t, text).ByName(path[0])
 	for _, name := range path[1:] {
 		message = message.Messages().ByName(name)
 	}

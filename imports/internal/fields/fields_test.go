@@ -4,21 +4,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/bufbuild/protocompile"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 	_ "google.golang.org/protobuf/types/known/structpb"
 	_ "google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/prototest"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/sample/v1"
 	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -58,26 +54,7 @@ message Sell {
 }`
 
 func sell(t *testing.T) protoreflect.MessageType {
-	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.CompositeResolver{
-		&protocompile.SourceResolver{
-			Accessor: protocompile.SourceAccessorFromMap(map[string]string{"test.proto": schema}),
-		},
-		protocompile.ResolverFunc(func(name string) (protocompile.SearchResult, error) {
-			file, err := protoregistry.GlobalFiles.FindFileByPath(name)
-			return protocompile.SearchResult{Desc: file}, err
-		}),
-	})}
-	files, err := compiler.Compile(t.Context(), "test.proto")
-	require.NoError(t, err)
-
-	// Encoding and decoding gives the options the Go types that they have in generated code.
-	encoded, err := proto.Marshal(protodesc.ToFileDescriptorProto(files[0]))
-	require.NoError(t, err)
-	var decoded descriptorpb.FileDescriptorProto
-	require.NoError(t, proto.Unmarshal(encoded, &decoded))
-	file, err := protodesc.NewFile(&decoded, protoregistry.GlobalFiles)
-	require.NoError(t, err)
-	return dynamicpb.NewMessageType(file.Messages().ByName("Sell"))
+	return dynamicpb.NewMessageType(prototest.Messages(t, schema).ByName("Sell"))
 }
 
 // read returns the JSON or the error of each row of a file with the column id.

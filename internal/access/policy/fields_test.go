@@ -3,14 +3,9 @@ package policy
 import (
 	"testing"
 
-	"github.com/bufbuild/protocompile"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -18,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/prototest"
 )
 
 const productSchema = `syntax = "proto3";
@@ -68,26 +64,6 @@ type products struct {
 
 func newProducts(t *testing.T) products {
 	t.Helper()
-	compiler := protocompile.Compiler{Resolver: protocompile.CompositeResolver{
-		&protocompile.SourceResolver{
-			Accessor: protocompile.SourceAccessorFromMap(map[string]string{"product.proto": productSchema}),
-		},
-		protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
-			file, err := protoregistry.GlobalFiles.FindFileByPath(path)
-			return protocompile.SearchResult{Desc: file}, err
-		}),
-	}}
-	compiled, err := compiler.Compile(t.Context(), "product.proto")
-	require.NoError(t, err)
-
-	// Encoding and decoding gives the options the Go types that they have in generated code.
-	encoded, err := proto.Marshal(protodesc.ToFileDescriptorProto(compiled[0]))
-	require.NoError(t, err)
-	var decoded descriptorpb.FileDescriptorProto
-	require.NoError(t, proto.Unmarshal(encoded, &decoded))
-	file, err := protodesc.NewFile(&decoded, protoregistry.GlobalFiles)
-	require.NoError(t, err)
-
 	typ := aggregate(t, "product", nil)
 	typ.Personal, typ.Boundary = true, "stock"
 	typ.Relations = []aggregates.Relation{{Name: "keepers", Many: true}}
@@ -95,8 +71,9 @@ func newProducts(t *testing.T) products {
 		{Type: "product.Adjust"}, {Type: "product.Rename"}, {Type: "product.Reserve", Step: true},
 	}
 	typ.Messages = map[string]protoreflect.MessageType{}
-	for i := range file.Messages().Len() {
-		message := file.Messages().Get(i)
+	messages := prototest.Messages(t, productSchema)
+	for i := range messages.Len() {
+		message := messages.Get(i)
 		typ.Messages[string(message.FullName())] = dynamicpb.NewMessageType(message)
 	}
 

@@ -3,9 +3,7 @@ package documents_test
 import (
 	"context"
 	"encoding/json"
-	"io"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -136,14 +134,7 @@ func TestAsyncAPIProtoFilesCompile(t *testing.T) {
 
 	compiler := protocompile.Compiler{
 		Resolver: protocompile.WithStandardImports(&protocompile.SourceResolver{
-			Accessor: func(path string) (io.ReadCloser, error) {
-				text, ok := files[path]
-				if !ok {
-					return nil, os.ErrNotExist
-				}
-
-				return io.NopCloser(strings.NewReader(text)), nil
-			},
+			Accessor: protocompile.SourceAccessorFromMap(files),
 		}),
 	}
 	compiled, err := compiler.Compile(context.Background(), slices.Sorted(maps.Keys(files))...)

@@ -4,15 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/bufbuild/protocompile"
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/descriptorpb"
 	_ "google.golang.org/protobuf/types/known/durationpb"
 	_ "google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/prototest"
 )
 
 // compile returns the message test.E of a .proto file with the given declarations.
@@ -20,27 +17,7 @@ func compile(t *testing.T, declarations string) protoreflect.MessageDescriptor {
 	t.Helper()
 	source := `syntax = "proto3"; package test; import "cqrsflow/v1/options.proto";
 		import "google/protobuf/timestamp.proto"; import "google/protobuf/duration.proto";` + declarations
-	resolver := &protocompile.SourceResolver{
-		Accessor: protocompile.SourceAccessorFromMap(map[string]string{"t.proto": source}),
-	}
-	linked := protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
-		file, err := protoregistry.GlobalFiles.FindFileByPath(path)
-		return protocompile.SearchResult{Desc: file}, err
-	})
-	compiler := protocompile.Compiler{
-		Resolver: protocompile.WithStandardImports(protocompile.CompositeResolver{resolver, linked}),
-	}
-	files, err := compiler.Compile(t.Context(), "t.proto")
-	require.NoError(t, err)
-
-	// The compiler's options are dynamic messages. Decoding them again gives them the types of generated code.
-	encoded, err := proto.Marshal(protodesc.ToFileDescriptorProto(files[0]))
-	require.NoError(t, err)
-	var decoded descriptorpb.FileDescriptorProto
-	require.NoError(t, proto.Unmarshal(encoded, &decoded))
-	file, err := protodesc.NewFile(&decoded, protoregistry.GlobalFiles)
-	require.NoError(t, err)
-	return file.Messages().ByName("E")
+	return prototest.Messages(t, source).ByName("E")
 }
 
 // withFields returns the schema of a message with the given body.

@@ -5,18 +5,15 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/bufbuild/protocompile"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/prototest"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -29,26 +26,7 @@ const (
 func compile(t *testing.T, body string) protoreflect.MessageDescriptor {
 	t.Helper()
 	source := `syntax = "proto3"; package test; import "cqrsflow/v1/options.proto"; message State {` + body + `}`
-	compiler := protocompile.Compiler{Resolver: protocompile.CompositeResolver{
-		&protocompile.SourceResolver{
-			Accessor: protocompile.SourceAccessorFromMap(map[string]string{"t.proto": source}),
-		},
-		protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
-			file, err := protoregistry.GlobalFiles.FindFileByPath(path)
-			return protocompile.SearchResult{Desc: file}, err
-		}),
-	}}
-	compiled, err := compiler.Compile(t.Context(), "t.proto")
-	require.NoError(t, err)
-
-	// Encoding and decoding gives the options the Go types that they have in generated code.
-	encoded, err := proto.Marshal(protodesc.ToFileDescriptorProto(compiled[0]))
-	require.NoError(t, err)
-	var decoded descriptorpb.FileDescriptorProto
-	require.NoError(t, proto.Unmarshal(encoded, &decoded))
-	file, err := protodesc.NewFile(&decoded, protoregistry.GlobalFiles)
-	require.NoError(t, err)
-	return file.Messages().ByName("State")
+	return prototest.Messages(t, source).ByName("State")
 }
 
 func TestCheckRejectsInvalidMarks(t *testing.T) {

@@ -3,17 +3,13 @@ package prepared_test
 import (
 	"testing"
 
-	"github.com/bufbuild/protocompile"
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/evolution"
 	"github.com/cqrsflow/cqrsflow/internal/model/prepared"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/prototest"
 )
 
 const mark = "[(cqrsflow.v1.prepared) = true]"
@@ -22,25 +18,7 @@ const mark = "[(cqrsflow.v1.prepared) = true]"
 func compile(t *testing.T, body string) protoreflect.MessageDescriptor {
 	t.Helper()
 	source := `syntax = "proto3"; package test; import "cqrsflow/v1/options.proto"; message Book {` + body + `}`
-	sources := protocompile.SourceAccessorFromMap(map[string]string{"t.proto": source})
-	compiler := protocompile.Compiler{Resolver: protocompile.CompositeResolver{
-		&protocompile.SourceResolver{Accessor: sources},
-		protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
-			file, err := protoregistry.GlobalFiles.FindFileByPath(path)
-			return protocompile.SearchResult{Desc: file}, err
-		}),
-	}}
-	compiled, err := compiler.Compile(t.Context(), "t.proto")
-	require.NoError(t, err)
-
-	// Encoding and decoding gives the options the Go types that they have in generated code.
-	encoded, err := proto.Marshal(protodesc.ToFileDescriptorProto(compiled[0]))
-	require.NoError(t, err)
-	var decoded descriptorpb.FileDescriptorProto
-	require.NoError(t, proto.Unmarshal(encoded, &decoded))
-	file, err := protodesc.NewFile(&decoded, protoregistry.GlobalFiles)
-	require.NoError(t, err)
-	return file.Messages().ByName("Book")
+	return prototest.Messages(t, source).ByName("Book")
 }
 
 func TestFingerprintChangesOnlyWithTheMarks(t *testing.T) {
