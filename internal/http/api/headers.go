@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -103,13 +104,9 @@ func SplitList(values []string) []string {
 
 // notModified reports whether If-None-Match names the entity tag. It uses the weak comparison (RFC 9110, 13.1.2).
 func notModified(h http.Header, etag string) bool {
-	for _, tag := range SplitList(h.Values("If-None-Match")) {
-		if tag == "*" || strings.TrimPrefix(tag, "W/") == etag {
-			return true
-		}
-	}
-
-	return false
+	return slices.ContainsFunc(SplitList(h.Values("If-None-Match")), func(tag string) bool {
+		return tag == "*" || strings.TrimPrefix(tag, "W/") == etag
+	})
 }
 
 // VersionTag returns the entity tag of a stream's version.
