@@ -51,12 +51,14 @@ func NewClient(cfg Config) (*Client, error) {
 	}
 
 	httpClient := &http.Client{Transport: httppool.Default(), Timeout: requestTimeout}
-	options := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow"), sr.HTTPClient(httpClient)}
+	options := []sr.ClientOpt{sr.UserAgent("cqrsflow"), sr.HTTPClient(httpClient)}
 	if cfg.Username != "" {
 		options = append(options, sr.BasicAuth(cfg.Username, cfg.Password))
 	}
 	if cfg.URL == "" {
 		options = append(options, sr.PreReq(func(*http.Request) error { return errNoURL }))
+	} else {
+		options = append(options, sr.URLs(cfg.URL))
 	}
 
 	api, err := sr.NewClient(options...)
