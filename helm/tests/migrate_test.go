@@ -170,6 +170,28 @@ func TestJobsUseOnlyObjectsOfHooks(t *testing.T) {
 	}
 }
 
+// Stopping the roles must not need `kubectl scale`, which can make an upgrade with Helm 4 fail.
+func TestValuesCanStopAllRoles(t *testing.T) {
+	values := "roles:"
+	for _, role := range []string{"gateway", "command", "api", "project", "react", "identity"} {
+		values += "\n  " + role + ": {replicas: 0, autoscaling: {type: none}}"
+	}
+
+	var replicas []int32
+	for _, o := range render(t, values) {
+		switch workload := o.typed.(type) {
+		case *appsv1.Deployment:
+			replicas = append(replicas, *workload.Spec.Replicas)
+		case *appsv1.StatefulSet:
+			replicas = append(replicas, *workload.Spec.Replicas)
+		}
+	}
+
+	if want := make([]int32, 5); !slices.Equal(replicas, want) {
+		t.Errorf("the workloads have %v pods, want %v", replicas, want)
+	}
+}
+
 func TestWhichReleasesMigrate(t *testing.T) {
 	only := []string{"shop-cqrsflow-topics"}
 	both := []string{"shop-cqrsflow-topics", "shop-cqrsflow-migrate"}
