@@ -141,6 +141,7 @@ func (r *run) watchReads(tenant string) (stop func()) {
 	turn := 0
 	return r.repeat(200*time.Millisecond, func() {
 		turn++
+		_, _ = r.readOwnStatement(r.processes[turn%processCount], tenant) // It may fail, but must not leak.
 		for path, rd := range readers {
 			asked := time.Now()
 			current, ok := r.readRows(r.processes[turn%processCount], tenant, path)

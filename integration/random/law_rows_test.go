@@ -59,7 +59,29 @@ func (r *run) checkStatement(m model, p *process, tenant string) error {
 		want = append(want, m.entries(account(tenant, id))...)
 	}
 
-	return m.compareEntries("the statement of "+tenant, got, want)
+	own, err := r.readOwnStatement(p, tenant)
+	if err != nil {
+		return err
+	}
+
+	return errors.Join(m.compareEntries("the statement of "+tenant, got, want),
+		m.compareEntries("the statement of a user of "+tenant, own, m.entries(account(tenant, accounts[0]))))
+}
+
+// readOwnStatement queries the statement as the user who may see only the first account. An entry of another account
+// ends the run.
+func (r *run) readOwnStatement(p *process, tenant string) (entries []bank.Entry, err error) {
+	resp, err := r.attempt(p, request{tenant: tenant, user: accounts[0], method: http.MethodGet, path: statementPath})
+	if err := requireOK(statementPath, resp, err); err != nil {
+		return nil, lawRows.unmet("%v", err)
+	}
+
+	err = json.Unmarshal(resp.Body, &entries)
+	if slices.ContainsFunc(entries, func(e bank.Entry) bool { return e.Account != accounts[0] }) {
+		r.abort(lawRows.violated("the user %s of %s sees other accounts: %s", accounts[0], tenant, resp.Body))
+	}
+
+	return entries, err
 }
 
 func (r *run) checkAccount(m model, p *process, s stream) error {

@@ -34,6 +34,9 @@ permit (
 )
 when { resource has holder && resource.holder == principal };
 
+@id("users-read-their-own-statement")
+permit (principal is User, action == Action::"statements.read", resource) when { resource.namesake == principal };
+
 @id("billing-changes-accounts")
 permit (principal == Service::"billing", action in Action::"account.commands", resource);
 `

@@ -32,6 +32,7 @@ func statements() projection.Spec {
 	}
 	return projection.Spec{
 		Name: "statements", SchemaVersion: schemaVersion, Migrations: migrations,
+		Relations: map[string]map[string]string{"statements": {"namesake": "account = $user"}},
 		On: []projection.Handler{
 			projection.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Debited) {
 				insert(q, e, body.Ref, -body.Amount, nil)
@@ -47,9 +48,10 @@ func statements() projection.Spec {
 	}
 }
 
-// statement returns all entries of the caller's tenant.
+// statement returns all entries of the caller's tenant. An ordinary user gets those of the account of the same name.
 var statement = query.Spec[[]bank.Entry]{
 	Path: "/v1/statement", Model: "statements", Summary: "List the debits and credits of all accounts.",
+	Relations: []string{"namesake"},
 	Handle: func(ctx context.Context, r *query.Request) ([]bank.Entry, error) {
 		// If Query fails, pgx returns the error when the rows are collected.
 		rows, _ := r.Tx.Query(ctx,
