@@ -103,6 +103,7 @@ data directory ('--data').
 | 0 | The command has succeeded. |
 | %d | The command has failed or was interrupted, or a check has found a problem. |
 | %d | The arguments or the settings are invalid. |
+| %d | The command has ended with an incomplete result, which a repetition does not change. |
 
 An empty argument is invalid, because it usually comes from a shell variable that is not set. To give a flag an empty
 value, write '--flag='.
@@ -133,7 +134,8 @@ func commandLinePage(t *testing.T, prog *program.Program) string {
 
 	var page strings.Builder
 	introduction := strings.ReplaceAll(commandLineIntroduction, "'", "`")
-	fmt.Fprintf(&page, introduction, updateCommandLinePage, cmdline.ExitFailure, cmdline.ExitUsage)
+	fmt.Fprintf(&page, introduction, updateCommandLinePage,
+		cmdline.ExitFailure, cmdline.ExitUsage, cmdline.ExitIncomplete)
 
 	commands := sortByGroup(parser.Model.Children)
 	for _, command := range commands {

@@ -51,7 +51,8 @@ var table = api.Table[service]{
 		Params: []api.Param{typesParam, streamParam, subjectParam, waitParam, operatorapi.AuthorParam},
 		ID:     "erasePersonalData", Tag: "personal data", Summary: "Erase the personal data of a subject or a stream",
 		About: "This cannot be undone, and needs the permission `personal_data.erase`. The receipt's `status` is " +
-			"`complete`, `pending` or `no_data`. Repeat the request while it is `pending`.",
+			"`complete`, `still_readable`, `pending` or `no_data`. Repeat the request only while it is `pending`. " +
+			"`still_readable` means that the unmarked fields in `readableIn` contain erased values.",
 		Responses: api.ReturnsExample(http.StatusOK,
 			exampleReceipt(StatusComplete, ErasedStream{Aggregate: "booking", ID: "b-1", DestroyedKeys: 2})),
 	},

@@ -4,7 +4,7 @@ import "github.com/cqrsflow/cqrsflow/internal/app/program"
 
 // personalDataCmd groups the subcommands for personal data.
 type personalDataCmd struct {
-	Erase       eraseCmd       `cmd:"" help:"Erase the personal data of a subject or a stream permanently. Prints a receipt, and exits with 1 unless the erasure is complete."`
+	Erase       eraseCmd       `cmd:"" help:"Erase the personal data of a subject or a stream permanently. Prints a receipt, and exits with 0 if the erasure is complete, with 3 if it has ended but erased values are still readable, and otherwise with 1."`
 	Export      exportCmd      `cmd:"" help:"Print the personal data of a subject as JSON."`
 	Status      statusCmd      `cmd:"" help:"Count the data keys, by state and by wrapping key."`
 	Rotate      rotateCmd      `cmd:"" help:"Wrap all data keys with the current wrapping key, while the system runs. It can be repeated."`

@@ -91,6 +91,10 @@ func (c *eraseCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
+	if receipt.Status == StatusStillReadable {
+		return cmdline.Incomplete{}
+	}
+
 	if receipt.Status == StatusNoData || len(receipt.Pending) > 0 {
 		return cmdline.Failed{}
 	}

@@ -34,6 +34,9 @@ import (
 // Erase again. A call after a complete erasure appends nothing, and returns the receipt again. If a restore or a
 // recovery has lost the Forgotten events of an erasure, the next call appends them again.
 //
+// Before the keys are destroyed, Erase searches the subject's streams for copies of the erased values in unmarked
+// fields. If there are any, the erasure ends with [StatusStillReadable] instead of [StatusComplete].
+//
 // The principal in ctx needs the permission "personal_data.erase". Without a principal, the call fails: see
 // [cqrsflow.App.Privileged]. The process needs the role "api", or the role "project" and the keys that sign commands.
 //
@@ -143,6 +146,7 @@ func (s service) preview(ctx context.Context, target erasure.Target, wait time.D
 }
 
 // eraseAccount implements program.Vault.EraseSubject. It does not wait for the read models, which follow by themselves.
+// Values that are still readable are no error, because a repetition would not remove them.
 func (s service) eraseAccount(ctx context.Context, subject string) error {
 	if !s.hasPersonalTypes(false) {
 		return nil
@@ -156,11 +160,13 @@ func (s service) eraseAccount(ctx context.Context, subject string) error {
 		return err
 	}
 
-	if pending := append(run.unfinished(), run.pendingDeliveries()...); len(pending) > 0 {
+	pending := slices.Concat(run.unfinished(), run.pendingDeliveries(), run.unfinishedSearch())
+	if len(pending) > 0 {
 		return fmt.Errorf("%w: the erasure is pending: %s", event.ErrUnavailable, pending[0].Description)
 	}
 
-	s.auditLog(ctx, run.target).Info("erased the personal data of an erased account", "streams", len(run.streams))
+	s.auditLog(ctx, run.target).Info("erased the personal data of an erased account",
+		"streams", len(run.streams), "readableIn", readableFields(run.streams))
 	return nil
 }
 
@@ -188,6 +194,8 @@ type attempt struct {
 	delivering []string
 	// unneededKeys contains the retained keys whose events all subscribers and outbound topics have handled.
 	unneededKeys []encryption.KeyID
+	// searchFailed is true if searchRetained could not finish.
+	searchFailed bool
 }
 
 // streamName identifies a stream of the target's tenant.
@@ -254,6 +262,10 @@ func (a *attempt) forget(ctx, waitCtx context.Context) (err error) {
 				return a.recordErasureWithoutData(ctx)
 			}
 			if !found {
+				if err := a.searchRetained(ctx, waitCtx); err != nil {
+					return err
+				}
+
 				return a.destroyUnneededKeys(ctx)
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keybackup"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/base/secret"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
@@ -190,6 +191,7 @@ func serve(ctx context.Context, services *program.Services, store *keystore.Stor
 			return program.Served{}, err
 		}
 
+		services.Group.Go(lifecycle.Intake, "copies of erased personal data", s.searchContinually)
 		startDestroyingKeys(services, store)
 	}
 

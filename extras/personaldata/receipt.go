@@ -27,6 +27,9 @@ type Receipt struct {
 	Streams []ErasedStream `json:"streams" nullable:"false"`
 	// Pending lists the steps that the erasure still needs.
 	Pending []Pending `json:"pending" nullable:"false"`
+	// ReadableIn lists the unmarked fields in the subject's streams that contain erased values, such as
+	// "hotel.v1.Greeted.text".
+	ReadableIn []string `json:"readableIn,omitempty"`
 	// Remains lists the places in which the data can exist even after a complete erasure.
 	Remains []Remainder `json:"remains" nullable:"false"`
 }
@@ -36,8 +39,11 @@ type Status string
 
 // The statuses of receipts.
 const (
-	// StatusComplete means that data was found, and that nothing is pending.
+	// StatusComplete means that data was found, that nothing is pending, and that no copy of an erased value is known.
 	StatusComplete Status = "complete"
+	// StatusStillReadable means that nothing is pending, but that the fields in [Receipt.ReadableIn] contain erased
+	// values. It is final, so do not repeat the erasure.
+	StatusStillReadable Status = "still_readable"
 	// StatusPending means that the erasure is not finished. Repeat it to continue, and to get a new receipt.
 	StatusPending Status = "pending"
 	// StatusNoData means that no stream has or had such data. The ID or the tenant may be wrong. Rejected
@@ -54,8 +60,8 @@ type ErasedStream struct {
 	ID        event.StreamID `json:"id"`
 	// DestroyedKeys counts the keys that are gone.
 	DestroyedKeys int `json:"destroyedKeys"`
-	// RetainedKeys counts the erased keys that are kept for reactors, subscribers and outbound topics that are behind.
-	// No query uses them. [Receipt.Remains] has the date of their destruction.
+	// RetainedKeys counts the erased keys that are kept for reactors, subscribers and outbound topics that are behind,
+	// or for the search for copies. No query uses them. [Receipt.Remains] has the date of their destruction.
 	RetainedKeys int `json:"retainedKeys"`
 	// RemainingKeys counts the keys that are not erased. In a complete erasure, they belong to data that was recorded
 	// while the erasure ran.
@@ -138,6 +144,11 @@ func (a *attempt) receipt(ctx context.Context) (Receipt, error) {
 	}
 
 	receipt.Pending = append(receipt.Pending, lostMarks...)
+	if len(receipt.Pending) == 0 { // the search comes after the other steps
+		receipt.Pending = append(receipt.Pending, a.unfinishedSearch()...)
+	}
+
+	receipt.ReadableIn = readableFields(a.streams)
 	remains, err := a.remains(ctx, receipt.ErasedAt)
 	if err != nil {
 		return Receipt{}, err
@@ -149,11 +160,45 @@ func (a *attempt) receipt(ctx context.Context) (Receipt, error) {
 		receipt.Status = StatusPending
 	case len(a.streams) == 0:
 		receipt.Status = StatusNoData
+	case len(receipt.ReadableIn) > 0:
+		receipt.Status = StatusStillReadable
 	default:
 		receipt.Status = StatusComplete
 	}
 
 	return receipt, nil
+}
+
+// readableFields returns the sorted names of the fields that contain the erased values of some streams.
+func readableFields(streams []erasure.Stream) (fields []string) {
+	for _, stream := range streams {
+		fields = append(fields, stream.ReadableIn...)
+	}
+
+	slices.Sort(fields)
+	return slices.Compact(fields)
+}
+
+// searchRemainders returns the remainders for what the search for copies has found, and for what it has missed.
+func searchRemainders(streams []erasure.Stream) (remains []Remainder) {
+	if fields := readableFields(streams); len(fields) > 0 {
+		remains = append(remains, Remainder{
+			Place: "unmarked-fields",
+			Description: "These fields of the subject's streams had erased values, but no mark: " +
+				strings.Join(fields, ", ") + ". Mark them, or stop copying into them. Recorded events keep the values " +
+				"until the log is migrated (docs/guides/personal-data.md#copies-in-unmarked-fields).",
+		})
+	}
+
+	if slices.ContainsFunc(streams, func(s erasure.Stream) bool { return s.MissedSearch || s.MissingKeys > 0 }) {
+		remains = append(remains, Remainder{
+			Place: "unsearched-fields",
+			Description: "Unmarked fields were not searched for some erased values, because their keys were gone " +
+				"before the search, for example through an earlier release or a restore. Look for copies by hand.",
+		})
+	}
+
+	return remains
 }
 
 // findLostMarks returns the step that is pending if this release lacks marks that another release has.
@@ -221,7 +266,8 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 	ofKeys := slices.Concat(retainedRemainders(a.streams), keyRemainders)
 	ofConsumers := a.consumerRemainders(logs)
 	return slices.Concat(
-		a.lostStreamRemainders(), ofLostEvents, copies, textRemainders, ofKeys, ofConsumers, unverified,
+		searchRemainders(a.streams), a.lostStreamRemainders(), ofLostEvents, copies, textRemainders, ofKeys,
+		ofConsumers, unverified,
 	), err
 }
 
@@ -374,7 +420,7 @@ const maxListed = 20
 func (r Receipt) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s\n", r.headline())
-	if r.Status == StatusComplete && !r.ErasedAt.IsZero() {
+	if (r.Status == StatusComplete || r.Status == StatusStillReadable) && !r.ErasedAt.IsZero() {
 		fmt.Fprintf(&text, "Erased at %s.\n", r.ErasedAt.Format(time.RFC3339))
 	}
 
@@ -447,6 +493,9 @@ func (r Receipt) headline() string {
 	switch r.Status {
 	case StatusComplete:
 		return "The erasure of " + target + " is complete."
+	case StatusStillReadable:
+		return "The erasure of " + target + " has ended, but erased values are still readable in " +
+			strings.Join(r.ReadableIn, ", ") + ". Repeating it does not remove them."
 	case StatusNoData:
 		advice := "Check the ID."
 		if strings.Contains(r.Subject, "/") {

@@ -10,7 +10,6 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/extras/personaldata/internal/erasure"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
@@ -96,16 +95,15 @@ func (s service) lostEventRemainders(ctx context.Context) ([]Remainder, error) {
 	}}, nil
 }
 
-// awaitRebuildAfterLoss waits until the active version of the read model "personal_data" is not from before a loss of
-// events. Such a version looks complete, but can have Forgotten events that the log lacks. If ctx ends first, the
-// result is false.
-func (s service) awaitRebuildAfterLoss(ctx context.Context) (bool, error) {
+// awaitRebuildAfterLoss waits until the active version of a read model is not from before a loss of events. Such a
+// version looks complete, but can have events that the log lacks. If ctx ends first, the result is false.
+func (s service) awaitRebuildAfterLoss(ctx context.Context, name string) (bool, error) {
 	recovered, err := s.readRecoveredLogs(ctx)
 	if err != nil || len(recovered) == 0 {
 		return err == nil, err
 	}
 
-	index, err := s.Consumers.ReadModel(erasure.Name)
+	index, err := s.Consumers.ReadModel(name)
 	if err != nil {
 		return false, err
 	}

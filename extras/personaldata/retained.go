@@ -16,8 +16,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
-// An erased key is retained for the consumers with effects (personal.ForEffects). It is destroyed when an erasure sees
-// that no consumer needs it, and at the latest when its event is personal.KeyRetention old.
+// An erased key is retained for the consumers with effects (personal.ForEffects), and for the search for its values
+// (search.go). It is destroyed when an erasure sees that neither needs it. Otherwise it expires when its event is
+// personal.KeyRetention old, and the search has ended or has had a day.
 
 const (
 	// destroyInterval is the time between two searches for expired keys.
@@ -54,12 +55,13 @@ func (a *attempt) awaitDeliveries(ctx, waitCtx context.Context) (err error) {
 	a.delivering = nil
 	a.unneededKeys = nil
 
-	var keys []encryption.KeyID
-	for _, stream := range a.streams {
-		keys = append(keys, stream.RetainedKeys...)
+	keys := retainedKeysOf(a.streams)
+	if len(keys) == 0 || !a.indexed {
+		return nil
 	}
 
-	if len(keys) == 0 || !a.indexed {
+	if !slices.ContainsFunc(a.streams, func(s erasure.Stream) bool { return s.ServesEffects }) {
+		a.unneededKeys = keys
 		return nil
 	}
 
@@ -87,6 +89,14 @@ func (a *attempt) awaitDeliveries(ctx, waitCtx context.Context) (err error) {
 	return nil
 }
 
+func retainedKeysOf(streams []erasure.Stream) (keys []encryption.KeyID) {
+	for _, stream := range streams {
+		keys = append(keys, stream.RetainedKeys...)
+	}
+
+	return keys
+}
+
 // destroyUnneededKeys destroys a.unneededKeys. The reactors must have finished before.
 func (a *attempt) destroyUnneededKeys(ctx context.Context) error {
 	if len(a.unneededKeys) == 0 {
@@ -104,8 +114,8 @@ func (a *attempt) destroyUnneededKeys(ctx context.Context) error {
 func retainedRemainders(streams []erasure.Stream) []Remainder {
 	var latest time.Time
 	for _, stream := range streams {
-		if stream.LastRetained != nil && stream.LastRetained.After(latest) {
-			latest = *stream.LastRetained
+		if stream.RetainedUntil != nil && stream.RetainedUntil.After(latest) {
+			latest = *stream.RetainedUntil
 		}
 	}
 
@@ -115,9 +125,9 @@ func retainedRemainders(streams []erasure.Stream) []Remainder {
 
 	return []Remainder{{
 		Place: "retained-keys",
-		Until: latest.Add(personal.KeyRetention + backgroundDelay).UTC(),
-		Description: "Erased keys are kept for consumers that have not handled their events yet. No query uses them. " +
-			"A repeated erasure destroys them when these consumers have caught up.",
+		Until: latest.Add(backgroundDelay).UTC(),
+		Description: "Erased keys are kept for consumers that have not handled their events yet, and for the search " +
+			"for copies. No query uses them. A repeated erasure destroys them when they are no longer needed.",
 	}}
 }
 

@@ -211,7 +211,7 @@ func (s service) rebuildIfOutdated(ctx context.Context) (outdated bool, err erro
 // awaitIndex waits until the read model knows all personal data that the log contains now. If ctx ends first, it
 // returns false and no error.
 func (s service) awaitIndex(ctx context.Context) (bool, error) {
-	if rebuilt, err := s.awaitRebuildAfterLoss(ctx); !rebuilt {
+	if rebuilt, err := s.awaitRebuildAfterLoss(ctx, erasure.Name); !rebuilt {
 		return false, ignoreTimeout(ctx, err)
 	}
 

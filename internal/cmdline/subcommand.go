@@ -43,6 +43,12 @@ type Failed struct{}
 
 func (Failed) Error() string { return "failed" }
 
+// Incomplete is like Failed for work that has ended, and whose result no repetition improves. The exit code is 3, so
+// that a script knows not to retry.
+type Incomplete struct{}
+
+func (Incomplete) Error() string { return "incomplete" }
+
 // OutputFlags are for subcommands that print a table.
 type OutputFlags struct {
 	JSON bool `help:"Print JSON."`

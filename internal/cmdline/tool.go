@@ -22,8 +22,9 @@ import (
 
 // Exit codes.
 const (
-	ExitFailure = 1
-	ExitUsage   = 2
+	ExitFailure    = 1
+	ExitUsage      = 2
+	ExitIncomplete = 3
 )
 
 // Tool describes a command-line program.
@@ -192,6 +193,9 @@ func (t Tool) Run(ctx context.Context, env *Env) (code int) {
 func (t Tool) report(ctx context.Context, env *Env, parsed *kong.Context, err error) int {
 	if errors.Is(err, Failed{}) { // The subcommand has already printed the reason.
 		return ExitFailure
+	}
+	if errors.Is(err, Incomplete{}) {
+		return ExitIncomplete
 	}
 
 	message := env.Rename(indent(err))

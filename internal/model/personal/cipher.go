@@ -83,6 +83,9 @@ const (
 	// earlier event causes, so they can use an erased key until it is destroyed, at most until its event is
 	// KeyRetention old.
 	ForEffects
+	// ForSearch is the purpose of the search for copies of erased values. It uses each key that is not destroyed, and
+	// does not wait for a missing key, whose fields stay empty.
+	ForSearch
 )
 
 // KeyRetention is the age of an event until which its erased keys are kept for ForEffects. The event's command stays in

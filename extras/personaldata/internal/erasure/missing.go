@@ -47,7 +47,7 @@ func (s Store) hasRow() string {
 }
 
 // AddWithErasures calls add, which must add the given keys in tx, and then erases those that the Forgotten events in
-// the read model cover. Unlike ApplyAgain, it retains recent keys, as the read model would have done.
+// the read model cover. Unlike ApplyAgain, it retains the keys, as the read model would have done.
 func (s Store) AddWithErasures(ctx context.Context, tx pgx.Tx, ids []encryption.KeyID, add func() error) error {
 	const action = "apply the recorded erasures to recovered keys"
 	forgotten := s.DB.SQL(`{views}.all_personal_data_forgotten`)

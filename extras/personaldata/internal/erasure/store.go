@@ -37,10 +37,15 @@ type Stream struct {
 	// LacksForgotten is true if keys are erased, but the read model has no Forgotten event for them. A restore or a
 	// recovery has then lost that event, or the stream does not exist.
 	LacksForgotten bool
-	// RetainedKeys are the erased keys that have not been destroyed yet. LastRetained is the recorded time of the
-	// latest event among theirs, or nil.
-	RetainedKeys []encryption.KeyID
-	LastRetained *time.Time
+	// RetainedKeys are the erased keys that have not been destroyed yet. RetainedUntil is when the last of them expires,
+	// or nil.
+	RetainedKeys  []encryption.KeyID
+	RetainedUntil *time.Time
+	// ServesEffects is true if consumers with effects can use a retained key. AwaitsSearch is true if the values of
+	// such a key have not been searched for yet, and MissedSearch if a key is gone without that search.
+	ServesEffects, AwaitsSearch, MissedSearch bool
+	// ReadableIn contains the names of the fields in which the values of erased keys are still readable.
+	ReadableIn []string
 	// Unencrypted counts the events whose personal fields are clear text in the log. MissingKeys counts the keys that
 	// events refer to, but that have no row. Unforgotten counts the events of both kinds that no Forgotten event
 	// follows.
@@ -94,7 +99,11 @@ func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 				count(erased_at) AS erased, max(erased_at) AS erased_at,
 				bool_or(erased_at IS NOT NULL AND NOT `+hasForgotten+`) AS lacks_forgotten,
 				array_agg(id) FILTER (WHERE `+keystore.IsRetained+`) AS retained,
-				max(recorded_time) FILTER (WHERE `+keystore.IsRetained+`) AS last_retained
+				max(`+keystore.RetainedUntil+`) FILTER (WHERE `+keystore.IsRetained+`) AS retained_until,
+				bool_or(`+keystore.IsRetained+` AND `+keystore.ServesEffects+`) AS serves_effects,
+				bool_or(`+keystore.AwaitsSearch+`) AS awaits_search,
+				bool_or(erased_at IS NOT NULL AND wrapped IS NULL AND readable_in IS NULL) AS missed_search,
+				string_agg(DISTINCT nullif(array_to_string(readable_in, ' '), ''), ' ') AS readable_in
 			FROM `+keystore.KeysTable(s.DB.Names)+` k WHERE `+selected+`
 			GROUP BY aggregate, stream
 		), keyless AS (
@@ -125,7 +134,8 @@ func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 				FULL JOIN erased_streams USING (aggregate, stream)
 		)
 		SELECT s.aggregate, s.stream, s.ids, coalesce(s.erased, 0), coalesce(s.lacks_forgotten, false),
-			s.retained, s.last_retained,
+			s.retained, s.retained_until, coalesce(s.serves_effects, false), coalesce(s.awaits_search, false),
+			coalesce(s.missed_search, false), string_to_array(s.readable_in, ' '),
 			coalesce(s.unencrypted, 0), coalesce(s.missing, 0), coalesce(s.unforgotten, 0),
 			greatest(s.erased_at, s.forgotten_at, s.stream_erased_at),
 			coalesce(latest.version, 0), coalesce(latest.partition, 0), coalesce(latest.event_offset, 0)
@@ -150,11 +160,12 @@ func (s Store) Erase(ctx context.Context, keys []encryption.KeyID, erasedAt time
 	return readstore.StoreError(ctx, "erase keys of personal data", s.DB.SendBatch(ctx, &batch).Close())
 }
 
-// DestroyRetained destroys the retained keys among the given keys.
+// DestroyRetained destroys the retained keys among the given keys, if their values have been searched for.
 func (s Store) DestroyRetained(ctx context.Context, keys []encryption.KeyID) error {
 	var batch pgx.Batch
 	batch.Queue(keystore.Durable)
-	batch.Queue(keystore.DestroyRetainedSQL(keystore.KeysTable(s.DB.Names), `id = ANY ($1::uuid[])`), keys)
+	const selected = `id = ANY ($1::uuid[]) AND readable_in IS NOT NULL`
+	batch.Queue(keystore.DestroyRetainedSQL(keystore.KeysTable(s.DB.Names), selected), keys)
 	return readstore.StoreError(ctx, "destroy keys of personal data", s.DB.SendBatch(ctx, &batch).Close())
 }
 

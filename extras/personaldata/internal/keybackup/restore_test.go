@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/internal/backup"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -162,6 +163,35 @@ func TestErasureReachesAllIncrements(t *testing.T) {
 		assert.Equal(t, others, h.live.readable(events, h.live.rows()))
 		h.live.run("backup", h.dir, "--key-file", h.keyFile)
 	})
+}
+
+func TestBackupsKeepTheFindingsOfErasures(t *testing.T) {
+	t.Parallel()
+	live := newSystem(t, "hotel")
+	dir, keyFile := newPaths(t)
+	live.run("topology", "apply")
+	live.start()
+	live.book("b-1", "Quirinal", "Xanthippe", producer.WithMetadata(event.Metadata{"by": "Dr Quirinal"}))
+	live.exec(`CREATE TABLE earlier AS TABLE KEYS`)
+	live.erase(t.Context(), "quirinal")
+	live.erase(t.Context(), "xanthippe")
+	live.run("backup", dir, "--key-file", keyFile)
+
+	// Neither a restored database nor the table of the previous release makes the key file forget them.
+	live.stop()
+	live.exec(`DELETE FROM KEYS; INSERT INTO KEYS TABLE earlier; ALTER TABLE KEYS DROP COLUMN readable_in`)
+	live.run("backup", dir, "--key-file", keyFile)
+
+	s := newSystem(t, "hotel")
+	s.run("restore", dir, "--key-file", keyFile)
+	s.start()
+	receipt := s.erase(t.Context(), "quirinal")
+	assert.Equal(t, personaldata.StatusStillReadable, receipt.Status)
+	assert.Equal(t, []string{"metadata"}, receipt.ReadableIn)
+
+	receipt = s.erase(t.Context(), "xanthippe")
+	assert.Equal(t, personaldata.StatusComplete, receipt.Status)
+	assert.NotContains(t, receipt.String(), "unsearched-fields")
 }
 
 // The backup follows the erasure closely, and contains it.

@@ -177,6 +177,10 @@ func (s *successor) merge(table, oldFile iter.Seq2[keystore.Row, error], visit f
 			lacking++
 		}
 
+		if len(row.ReadableIn) == 0 && before.ReadableIn != nil { // a restored database can lack the findings
+			row.ReadableIn = before.ReadableIn
+		}
+
 		if isLiveInTable && row.IsErased() {
 			s.described.Withheld[row.Address] = append(s.described.Withheld[row.Address], row.Version)
 		}

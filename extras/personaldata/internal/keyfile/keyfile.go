@@ -58,6 +58,7 @@ type keyLine struct {
 	WrappingKey  string         `json:"wrappingKey,omitempty"`
 	Wrapped      []byte         `json:"wrapped,omitempty"`
 	ErasedAt     time.Time      `json:"erasedAt,omitzero"`
+	ReadableIn   []string       `json:"readableIn,omitzero"`
 }
 
 // MarshalRow returns a row as the JSON of its line in a key file.
@@ -85,6 +86,7 @@ func lineOf(row *keystore.Row) keyLine {
 		WrappingKey:  row.WrappingKey,
 		Wrapped:      row.Wrapped,
 		ErasedAt:     row.ErasedAt.UTC(),
+		ReadableIn:   row.ReadableIn,
 	}
 }
 
@@ -98,6 +100,7 @@ func (l *keyLine) row() (keystore.Row, error) {
 		WrappingKey:  l.WrappingKey,
 		Wrapped:      l.Wrapped,
 		ErasedAt:     l.ErasedAt,
+		ReadableIn:   l.ReadableIn,
 	}
 	id, err := hex.DecodeString(l.ID)
 	switch {

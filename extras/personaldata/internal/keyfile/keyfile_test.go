@@ -31,6 +31,7 @@ var (
 		{ID: [16]byte{1}, Address: address, Version: 1, Subject: "live", WrappingKey: "a", Wrapped: []byte{7}},
 		{ID: [16]byte{2}, Address: address, Version: 2, Subject: "erased", RecordedTime: recorded, ErasedAt: recorded},
 		{ID: [16]byte{3}, Address: address, Version: 3, Subject: "lost"},
+		{ID: [16]byte{4}, Address: address, Subject: "searched", ErasedAt: recorded, ReadableIn: []string{}},
 	}
 )
 

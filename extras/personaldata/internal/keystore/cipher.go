@@ -110,6 +110,12 @@ func (s *Store) Decrypt(
 		}
 	}
 
+	for _, id := range ids {
+		if _, found := ring.keys[id]; purpose == personal.ForSearch && !found && ring.unusable[id] == nil {
+			ring.keys[id] = nil
+		}
+	}
+
 	var firstErr error
 	for i, e := range events {
 		if len(bodies[i].Subjects) == 0 {
@@ -200,9 +206,10 @@ func (s *Store) fetch(ctx context.Context, purpose personal.Purpose, ids []encry
 	var id encryption.KeyID
 	var wrappingKey string
 	var wrapped []byte
-	var isErased bool
+	var isErased, servesEffects bool
 	add := func() error {
-		if wrapped == nil || (isErased && purpose != personal.ForEffects) {
+		mayUse := !isErased || purpose == personal.ForSearch || (purpose == personal.ForEffects && servesEffects)
+		if wrapped == nil || !mayUse {
 			ring.keys[id] = nil
 			return nil
 		}
@@ -219,10 +226,10 @@ func (s *Store) fetch(ctx context.Context, purpose personal.Purpose, ids []encry
 	var batch pgx.Batch
 	// PostgreSQL would keep using a plan that it created while the table was nearly empty.
 	batch.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
-	batch.Queue(`SELECT id, coalesce(wrapping_key, ''), wrapped, erased_at IS NOT NULL
+	batch.Queue(`SELECT id, coalesce(wrapping_key, ''), wrapped, erased_at IS NOT NULL, `+ServesEffects+`
 		FROM `+s.keys+` WHERE id = ANY ($1::uuid[])`, ids).
 		Query(func(rows pgx.Rows) error {
-			_, err := pgx.ForEachRow(rows, []any{&id, &wrappingKey, &wrapped, &isErased}, add)
+			_, err := pgx.ForEachRow(rows, []any{&id, &wrappingKey, &wrapped, &isErased, &servesEffects}, add)
 			return err
 		})
 

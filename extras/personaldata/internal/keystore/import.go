@@ -39,8 +39,13 @@ func (s *Store) InTransaction(ctx context.Context, f func(pgx.Tx) error) error {
 // returns the number of rows that it has added or changed. It can be repeated, and the system may be running.
 func (s *Store) Import(ctx context.Context, tx pgx.Tx, rows []Row) (changed int64, err error) {
 	rows = slices.Clone(rows)
+	findings := Findings{}
 	for i := range rows {
 		row := &rows[i]
+		if row.ReadableIn != nil {
+			findings[row.ID] = row.ReadableIn
+		}
+
 		if !row.IsLive() {
 			continue
 		}
@@ -54,7 +59,7 @@ func (s *Store) Import(ctx context.Context, tx pgx.Tx, rows []Row) (changed int6
 		row.Wrapped = s.wrapper.Wrap(row.ID, key)
 	}
 
-	return s.upsert(ctx, tx, rows, `
+	changed, err = s.upsert(ctx, tx, rows, `
 		SET tenant = coalesce(nullif(old.tenant, ''), excluded.tenant),
 			erased_at = coalesce(old.erased_at, excluded.erased_at),
 			wrapping_key = CASE WHEN coalesce(old.erased_at, excluded.erased_at) IS NULL
@@ -64,6 +69,13 @@ func (s *Store) Import(ctx context.Context, tx pgx.Tx, rows []Row) (changed int6
 		WHERE (old.tenant = '' AND excluded.tenant <> '')
 			OR (old.erased_at IS NULL AND excluded.erased_at IS NOT NULL)
 			OR (old.erased_at IS NULL AND old.wrapped IS NULL AND excluded.wrapped IS NOT NULL)`)
+	if err != nil || len(findings) == 0 {
+		return changed, err
+	}
+
+	var batch pgx.Batch
+	findings.Queue(&batch, s.keys, `true`)
+	return changed, readstore.StoreError(ctx, writeAction, tx.SendBatch(ctx, &batch).Close())
 }
 
 // Reindex records which events use the keys, because a restore can change the addresses and times of events. An

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
@@ -282,4 +283,34 @@ func TestTheSecretOfAnEventEndsWithItsKey(t *testing.T) {
 	g.exec(t, eraseFirstGuest)
 	_, err = g.old.Secret(t.Context(), g.events[0].Data)
 	require.ErrorIs(t, err, event.ErrUnavailable)
+}
+
+func TestAnOldErasedKeyServesOnlyTheSearch(t *testing.T) {
+	g := registerGuests(t, 3)
+	ctx := t.Context()
+	opened := func(purpose personal.Purpose) (count int) {
+		for _, e := range g.events {
+			_, err := g.old.Decrypt(ctx, purpose, []*event.Envelope{&e})
+			require.NoError(t, err)
+			count += bytes.Count(e.Data, []byte(guestName))
+		}
+
+		return count
+	}
+
+	g.exec(t, `UPDATE %s SET recorded_time = now() - interval '30 days', `+SetErased(`now() - interval '9 days'`))
+	require.NoError(t, g.old.DestroyExpired(ctx, time.Now()))
+	require.Zero(t, opened(personal.ForState))
+	require.Zero(t, opened(personal.ForEffects))
+	require.Equal(t, 3, opened(personal.ForSearch))
+
+	var batch pgx.Batch
+	Findings{g.keys[0].ID: nil}.Queue(&batch, g.old.keys, `true`)
+	require.NoError(t, g.old.pool.SendBatch(ctx, &batch).Close())
+	g.exec(t, `UPDATE %s SET search_until = now() WHERE stream = 'g-1'`)
+	require.NoError(t, g.old.DestroyExpired(ctx, time.Now()))
+	require.Equal(t, 1, opened(personal.ForSearch), "one search has ended, and one has run out of time")
+
+	g.exec(t, `DELETE FROM %s`)
+	require.Zero(t, opened(personal.ForSearch), "the search does not wait for missing keys")
 }

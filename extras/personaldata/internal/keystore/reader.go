@@ -160,9 +160,18 @@ func (r *Reader) findRetained(ctx context.Context, tx pgx.Tx) (map[event.Address
 // allRows implements Snapshot.Rows.
 func (r *Reader) allRows(ctx context.Context, tx pgx.Tx) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
+		// A backup does not migrate the table, which lacks the column until this release has been deployed.
+		var readableIn string
+		err := tx.QueryRow(ctx, `SELECT coalesce(max(attname::text), 'NULL::text[]') FROM pg_attribute
+			WHERE attrelid = to_regclass($1) AND attname = 'readable_in'`, r.keys).Scan(&readableIn)
+		if err != nil {
+			yield(Row{}, readstore.StoreError(ctx, readAction, err))
+			return
+		}
+
 		rows, _ := tx.Query(ctx, `
 			SELECT id, tenant, aggregate, stream, version, recorded_time, subject, coalesce(wrapping_key, ''), wrapped,
-				erased_at
+				erased_at, `+readableIn+`
 			FROM `+r.keys+` ORDER BY id`)
 		defer rows.Close()
 
@@ -170,7 +179,7 @@ func (r *Reader) allRows(ctx context.Context, tx pgx.Tx) iter.Seq2[Row, error] {
 			var row Row
 			var erasedAt *time.Time
 			err := rows.Scan(&row.ID, &row.Address.Tenant, &row.Address.Aggregate, &row.Address.Stream, &row.Version,
-				&row.RecordedTime, &row.Subject, &row.WrappingKey, &row.Wrapped, &erasedAt)
+				&row.RecordedTime, &row.Subject, &row.WrappingKey, &row.Wrapped, &erasedAt, &row.ReadableIn)
 			if err != nil {
 				break // rows.Err returns it
 			}

@@ -20,6 +20,8 @@ type Row struct {
 	Wrapped     []byte
 	// ErasedAt is zero unless the key is erased.
 	ErasedAt time.Time
+	// ReadableIn contains the Findings of an erased key. It is nil if the key's values have not been searched for.
+	ReadableIn []string
 }
 
 // LostRow returns the row of a key of an event, in the state lost.

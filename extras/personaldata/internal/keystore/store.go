@@ -3,7 +3,8 @@
 // Each key encrypts the fields of one subject in one event. Its row is in one of four states:
 //
 //   - live: the column "wrapped" contains the key, encrypted with a wrapping key.
-//   - retained: "erased_at" is set, and the fields read as empty, except for the purpose personal.ForEffects.
+//   - retained: "erased_at" is set, and the fields read as empty, except for the purposes personal.ForEffects and
+//     personal.ForSearch.
 //   - destroyed: "erased_at" is set, and "wrapped" is null. Retained and destroyed keys are both called erased.
 //   - lost: an operator has declared that the key cannot be recovered. The fields read as empty, but the stream's state
 //     may still contain the data, so the row counts for erasures like a live row.
