@@ -41,6 +41,7 @@ import (
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotelapp"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -535,7 +536,11 @@ func TestEraseInApplication(t *testing.T) {
 		require.NoError(t, err)
 		var user string
 		require.NoError(t, pool.QueryRow(t.Context(), `SELECT min(id) FROM cqrsflow_accounts.users`).Scan(&user))
-		mustSend(t.Context(), t, s.App, sharedMembers, event.StreamID(user), &hotelv1.Register{Name: name})
+		members, err := cqrsflow.Client(s.App, sharedMembers)
+		require.NoError(t, err)
+		withCopy := producer.WithMetadata(event.Metadata{"by": name}) // it must not keep the user in the queue
+		_, err = members.Do(t.Context(), event.StreamID(user), &hotelv1.Register{Name: name}, withCopy)
+		require.NoError(t, err)
 
 		record, err := json.Marshal(map[string]any{"erased": true, "accountVersion": 99})
 		require.NoError(t, err)
@@ -550,6 +555,7 @@ func TestEraseInApplication(t *testing.T) {
 			err := pool.QueryRow(t.Context(), `SELECT subject_due_at IS NULL FROM cqrsflow_views.erasures`).Scan(&isDone)
 			return err == nil && isDone
 		}, erasureTimeout, erasureTick, "the user is still in the queue")
+		assert.Contains(t, s.logged(), "subject="+user+" streams=1 readableIn=[metadata]")
 	})
 
 	assert.NotContains(t, s.logged(), name)
