@@ -194,8 +194,8 @@ type attempt struct {
 	delivering []string
 	// unneededKeys contains the retained keys whose events all subscribers and outbound topics have handled.
 	unneededKeys []encryption.KeyID
-	// searchFailed is true if searchRetained could not finish.
-	searchFailed bool
+	// keptForSearch is true if keys could not be destroyed, because they still awaited the search.
+	keptForSearch bool
 }
 
 // streamName identifies a stream of the target's tenant.

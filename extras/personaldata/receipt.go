@@ -185,8 +185,8 @@ func searchRemainders(streams []erasure.Stream) (remains []Remainder) {
 		remains = append(remains, Remainder{
 			Place: "unmarked-fields",
 			Description: "These fields of the subject's streams had erased values, but no mark: " +
-				strings.Join(fields, ", ") + ". Mark them, or stop copying into them. Recorded events keep the values " +
-				"until the log is migrated (docs/guides/personal-data.md#copies-in-unmarked-fields).",
+				strings.Join(fields, ", ") + ". Mark them, or stop copying into them. Recorded events keep the " +
+				"values until the log is migrated (docs/guides/personal-data.md#copies-in-unmarked-fields).",
 		})
 	}
 

@@ -54,7 +54,7 @@ func (s service) searchContinually(ctx context.Context) error {
 			return 0, err
 		}
 
-		return len(searches), s.searchAll(ctx, ctx, searches)
+		return len(searches), s.searchAll(ctx, searches)
 	}
 	for failures := 0; ctx.Err() == nil; {
 		count, err := searchDue()
@@ -75,7 +75,8 @@ func (s service) searchContinually(ctx context.Context) error {
 }
 
 // searchRetained searches for the values of the target's retained keys. That includes the keys that have been searched
-// for, because a consumer may have copied a value since. A failure leaves the erasure pending.
+// for, because a consumer may have copied a value since. If the search fails or takes too long, the result of
+// searchContinually is enough.
 func (a *attempt) searchRetained(ctx, waitCtx context.Context) error {
 	keys := retainedKeysOf(a.streams)
 	if len(keys) == 0 || !a.indexed || len(a.delivering) > 0 {
@@ -87,17 +88,22 @@ func (a *attempt) searchRetained(ctx, waitCtx context.Context) error {
 		return err
 	}
 
-	if err := a.searchAll(ctx, waitCtx, searches); err != nil && ctx.Err() == nil {
-		a.searchFailed = true
+	if err := a.searchAll(waitCtx, searches); err != nil && ctx.Err() == nil {
 		a.auditLog(ctx, a.target).Warn("cannot search for copies of erased personal data", "error", err)
 	}
 
-	return a.listStreams(ctx)
+	err = a.listStreams(ctx)
+	a.keptForSearch = awaitSearch(a.streams)
+	return err
+}
+
+func awaitSearch(streams []erasure.Stream) bool {
+	return slices.ContainsFunc(streams, func(s erasure.Stream) bool { return s.AwaitsSearch })
 }
 
 // unfinishedSearch returns the step that is pending until the values of all retained keys have been searched for.
 func (a *attempt) unfinishedSearch() []Pending {
-	if !a.searchFailed && !slices.ContainsFunc(a.streams, func(s erasure.Stream) bool { return s.AwaitsSearch }) {
+	if !a.keptForSearch && !awaitSearch(a.streams) {
 		return nil
 	}
 
@@ -110,11 +116,11 @@ func (a *attempt) unfinishedSearch() []Pending {
 }
 
 // searchAll waits for the history, and then carries out and records searches. It returns the first error at the end.
-func (s service) searchAll(ctx, waitCtx context.Context, searches []erasure.Search) (firstErr error) {
+func (s service) searchAll(ctx context.Context, searches []erasure.Search) (firstErr error) {
 	name := readstore.HistoryModel.Name
-	current, err := s.awaitRebuildAfterLoss(waitCtx, name)
+	current, err := s.awaitRebuildAfterLoss(ctx, name)
 	if current {
-		current, err = s.awaitProjection(waitCtx, name)
+		current, err = s.awaitProjection(ctx, name)
 	}
 	if !current {
 		return cmp.Or(err, fmt.Errorf("%w: the read model %s is behind", event.ErrUnavailable, name))
@@ -273,7 +279,8 @@ func (s *searcher) removeCommon(ctx context.Context, aggregate string, copies ma
 				continue
 			}
 
-			if witnesses[other]++; witnesses[other] >= minWitnesses {
+			witnesses[other]++
+			if witnesses[other] >= minWitnesses {
 				delete(copies, other)
 			}
 		}
@@ -296,7 +303,9 @@ func (s *searcher) scan(
 	addCopies := func(texts []fieldText) {
 		for _, unmarked := range texts {
 			if unmarked.text != s.Subject && unmarked.text != string(stream.Stream) {
-				s.values.find(unmarked, func(value string) { copies[valueCopy{typ.Name, unmarked.field, value}] = true })
+				s.values.find(unmarked, func(value string) {
+					copies[valueCopy{aggregate: typ.Name, field: unmarked.field, value: value}] = true
+				})
 			}
 		}
 	}

@@ -189,8 +189,8 @@ func TestErasureReportsReadableCopies(t *testing.T) {
 		mustExec(t, s.App, `UPDATE cqrsflow_personal_data.keys SET recorded_time = now() - '30 days'::interval
 			WHERE subject = 'deleted'`)
 		guest(t, "deleted", &hotelv1.Anonymized{})
-		require.Eventually(t, func() bool { return storedKeysOf(t, s.App, "deleted") == 0 }, erasureTimeout, erasureTick,
-			"the key was not destroyed")
+		isDestroyed := func() bool { return storedKeysOf(t, s.App, "deleted") == 0 }
+		require.Eventually(t, isDestroyed, erasureTimeout, erasureTick, "the key was not destroyed")
 		assert.Contains(t, s.logged(), `unmarked fields" tenant=acme subject=deleted fields=[`+commentText+`]`)
 		assertReadable(t, "deleted", commentText)
 	})
@@ -199,7 +199,8 @@ func TestErasureReportsReadableCopies(t *testing.T) {
 		guest(t, "former", registered)
 		mustErase(ctx, t, s.App, "former", personaldata.StatusComplete)
 		mustExec(t, s.App, `UPDATE cqrsflow_personal_data.keys SET readable_in = NULL WHERE subject = 'former'`)
-		assert.Contains(t, placesOf(mustErase(ctx, t, s.App, "former", personaldata.StatusComplete)), "unsearched-fields")
+		receipt := mustErase(ctx, t, s.App, "former", personaldata.StatusComplete)
+		assert.Contains(t, placesOf(receipt), "unsearched-fields")
 	})
 
 	t.Run("command line", func(t *testing.T) {
@@ -217,7 +218,8 @@ func TestErasureReportsReadableCopies(t *testing.T) {
 func TestSearchWaitsForTheHistory(t *testing.T) {
 	t.Parallel()
 	const name = "Ada Lovelace"
-	earlier := carelessGuests.With(recordsItself[*hotelv1.Guest, *hotelv1.Arrived](), decider.Ignore[*hotelv1.Arrived]())
+	earlier := carelessGuests.With(
+		recordsItself[*hotelv1.Guest, *hotelv1.Arrived](), decider.Ignore[*hotelv1.Arrived]())
 	later := carelessGuests.With(decider.Version(2),
 		decider.Upcast(func(old *hotelv1.Arrived, _ time.Time) (*hotelv1.Registered, error) {
 			return &hotelv1.Registered{Name: old.Name}, nil // The field country is only in the log.

@@ -37,8 +37,8 @@ type Stream struct {
 	// LacksForgotten is true if keys are erased, but the read model has no Forgotten event for them. A restore or a
 	// recovery has then lost that event, or the stream does not exist.
 	LacksForgotten bool
-	// RetainedKeys are the erased keys that have not been destroyed yet. RetainedUntil is when the last of them expires,
-	// or nil.
+	// RetainedKeys are the erased keys that have not been destroyed yet. RetainedUntil is when the last of them
+	// expires, or nil.
 	RetainedKeys  []encryption.KeyID
 	RetainedUntil *time.Time
 	// ServesEffects is true if consumers with effects can use a retained key. AwaitsSearch is true if the values of
