@@ -85,8 +85,7 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []operator.Consume
 			return nil, nil, fmt.Errorf("%s may be busy: %s", status.Name, status.Unknown)
 		}
 
-		_, isStored := a.Consumers[i].(*Versioned) // Its lag includes the records that it skips.
-		if status.Rebuild != nil || (status.Lag > 0 && !isStored) {
+		if status.Rebuild != nil || isBehind(a.Consumers[i], status) {
 			details, _ := json.Marshal(status) // the API encodes the same value
 			return nil, nil, fmt.Errorf("%s is busy: %s", status.Name, details)
 		}
@@ -97,6 +96,31 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []operator.Consume
 	}
 
 	return m, statuses, nil
+}
+
+// isBehind reports whether the lag of a consumer means work. It need not, because it includes skipped records.
+func isBehind(consumer Consumer, status operator.ConsumerStatus) bool {
+	switch consumer := consumer.(type) {
+	case *Versioned:
+		return false // see checkCaughtUp
+	case *Transactional:
+		return !consumer.hasSkippedLag(status)
+	default:
+		return status.Lag > 0
+	}
+}
+
+// hasSkippedLag reports whether the reactor has skipped all records whose offsets it has not committed.
+func (t *Transactional) hasSkippedLag(status operator.ConsumerStatus) bool {
+	for _, input := range status.Reads {
+		for _, p := range input.Partitions {
+			if p.Lag > 0 && !t.reactor.HasSkipped(input.Topic, p.Partition, p.Offset, p.End) {
+				return false
+			}
+		}
+	}
+
+	return true
 }
 
 // checkNoneWaiting returns an error if the status of a consumer has waiting jobs. The failed commands of a reactor do

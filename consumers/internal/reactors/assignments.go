@@ -11,12 +11,15 @@ import (
 )
 
 // assignment is an assigned partition of an events topic, with its dead letters. Once it has been added to assignments,
-// only the session's goroutine may use it, except for counts.
+// only the session's goroutine may use it, except for counts and skipped.
 type assignment struct {
 	topicPartition
 	aggregate string
 	// next is the offset of the first record that has been neither processed nor skipped.
 	next int64
+	// skipped is the latest range of offsets that the session has passed without a transaction, with to excluded. The
+	// mutex of assignments guards it.
+	skipped struct{ from, to int64 }
 	// deadLetterPartition is the partition of the dead-letter topic that stores this partition's dead letters.
 	deadLetterPartition topicPartition
 	deadLetters         *deadLetterIndex
@@ -107,6 +110,24 @@ func (s *assignments) advance(lastOffsets map[topicPartition]int64) {
 		if assigned := s.get(p); assigned != nil {
 			assigned.next = last + 1
 		}
+	}
+}
+
+// noteSkipped records that the records up to these offsets have been skipped. Call it before advance.
+func (s *assignments) noteSkipped(lastOffsets map[topicPartition]int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p, last := range lastOffsets {
+		assigned := s.byPartition[p]
+		if assigned == nil {
+			continue
+		}
+
+		if assigned.skipped.to != assigned.next { // records have been processed since
+			assigned.skipped.from = assigned.next
+		}
+
+		assigned.skipped.to = last + 1
 	}
 }
 

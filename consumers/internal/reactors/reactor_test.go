@@ -556,3 +556,28 @@ func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 			c.After, cause.RecordedTime, err)
 	}
 }
+
+func TestHasSkippedOnlyUnwantedEvents(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order", "customer")
+	topic := topology.TopicsOf("", "order").Events
+	cfg := config(t, log)
+	cfg.BeginAt = consumers.Start
+	r, _ := start(t, cfg)
+	skip := func(stream string) int64 {
+		offset := log.Append(t, "order", logtest.One(stream, &orderv1.OrderPlaced{}))[0].Offset
+		poll.Until(t, "the event is skipped", func() bool { return r.HasSkipped(topic, 0, offset, offset+1) })
+		return offset
+	}
+
+	first := skip("o-1")
+	second := skip("o-2")
+	assert.True(t, r.HasSkipped(topic, 0, first, second+1), "the events of two polls")
+	assert.False(t, r.HasSkipped(topic, 0, first, second+100), "records that do not exist yet")
+	assert.False(t, r.HasSkipped(topic, 1, first, second+1), "a partition that is not assigned")
+
+	wanted := log.Append(t, "order", paid("o-1", "ada"))[0].Offset
+	poll.Until(t, "it reacts", func() bool { return r.Status().Commands == 1 })
+	third := skip("o-3")
+	assert.False(t, r.HasSkipped(topic, 0, wanted, third+1), "an event that has caused a command")
+}

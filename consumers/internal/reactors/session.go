@@ -264,6 +264,8 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 		if err := t.skipUnwanted(ctx, fetches.NumRecords()); err != nil {
 			return err
 		}
+
+		t.assignments.noteSkipped(lastOffsets(fetches))
 	} else {
 		if err := t.processBatch(ctx, fetches); err != nil {
 			return &recordsError{lastOffsets: lastOffsets(fetches), err: err}

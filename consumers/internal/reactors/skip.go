@@ -53,3 +53,13 @@ func (t *transactor) skipUnwanted(ctx context.Context, recordCount int) error {
 
 	return nil
 }
+
+// HasSkipped reports whether this process has skipped all records of a partition from the offset from up to the offset
+// to, which is excluded. The reactor then has nothing to do for them, although their offsets may not be committed yet.
+func (r *Reactor) HasSkipped(topic string, partition int32, from, to int64) bool {
+	owned := r.assignments.Load()
+	owned.mu.Lock()
+	defer owned.mu.Unlock()
+	assigned := owned.byPartition[topicPartition{topic, partition}]
+	return assigned != nil && assigned.skipped.from <= from && to <= assigned.skipped.to
+}
