@@ -22,7 +22,7 @@ func TestExistingLeavesOutMissingRecords(t *testing.T) {
 	}
 	defer cluster.Close()
 
-	opts := []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)}
+	opts := []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DisableClientMetrics()}
 	client, err := kgo.NewClient(opts...)
 	if err != nil {
 		t.Fatal(err)

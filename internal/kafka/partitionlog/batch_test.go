@@ -116,7 +116,7 @@ func newCommandsLog(t *testing.T) *commandsLog {
 	t.Cleanup(cluster.Close)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	kafka := []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)}
+	kafka := []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DisableClientMetrics()}
 	return &commandsLog{t: t, ctx: ctx, cluster: cluster, kafka: kafka, client: newClient(t, kafka)}
 }
 

@@ -92,8 +92,10 @@ func New(t testing.TB, partitions int32, aggregates ...string) *Log {
 	return log
 }
 
-// Client returns the client options for connecting to the cluster.
-func (l *Log) Client() []kgo.Opt { return []kgo.Opt{kgo.SeedBrokers(l.Cluster.ListenAddrs()...)} }
+// Client returns the client options for connecting to the cluster. Like a program's clients, they send no metrics.
+func (l *Log) Client() []kgo.Opt {
+	return []kgo.Opt{kgo.SeedBrokers(l.Cluster.ListenAddrs()...), kgo.DisableClientMetrics()}
+}
 
 // Append appends the commands' events in one transaction, and returns them with their offsets. Each partition gets one
 // batch, unless its events exceed 1 MB.

@@ -226,9 +226,12 @@ func newTestEnv(t testing.TB, partitions int32, opts ...kfake.Opt) *testEnv {
 	kafkaserver.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
 	return &testEnv{
-		t:          t,
-		cluster:    cluster,
-		kafka:      []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
+		t:       t,
+		cluster: cluster,
+		kafka: []kgo.Opt{
+			kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DisableClientMetrics(),
+			kgo.MetadataMinAge(10 * time.Millisecond),
+		},
 		partitions: partitions,
 		dir:        t.TempDir(),
 		typ:        accountType(),

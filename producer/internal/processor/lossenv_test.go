@@ -64,6 +64,7 @@ func newLossEnv(t *testing.T) *lossEnv {
 	restarting := new(sync.RWMutex)
 	kafka := []kgo.Opt{
 		kgo.SeedBrokers(cluster.ListenAddrs()...),
+		kgo.DisableClientMetrics(),
 		kgo.Dialer(func(ctx context.Context, protocol, address string) (net.Conn, error) {
 			restarting.RLock()
 			defer restarting.RUnlock()

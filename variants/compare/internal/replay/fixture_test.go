@@ -62,9 +62,12 @@ func newFixture(t testing.TB, partitions int32) *fixture {
 	kafkaserver.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
 	return &fixture{
-		t:     t,
-		kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
-		dir:   t.TempDir(),
+		t: t,
+		kafka: []kgo.Opt{
+			kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DisableClientMetrics(),
+			kgo.MetadataMinAge(10 * time.Millisecond),
+		},
+		dir: t.TempDir(),
 	}
 }
 
