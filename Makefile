@@ -1,4 +1,4 @@
-.PHONY: generate schemas-check third-party lint format tool-versions
+.PHONY: generate schemas-check third-party lint linters format tool-versions
 
 # By default, the tools are compiled from source on first use, which takes minutes. To use installed ones, set these
 # variables to their paths.
@@ -39,10 +39,12 @@ third-party:
 # Each checkout has a separate cache. A shared cache returns findings with the paths of another checkout, and if that
 # checkout is gone, the linter cannot read the comments that suppress them.
 PACKAGES ?= ./...
-lint:
+lint: linters
+	go test ./internal/codecheck
+
+linters:
 	GOLANGCI_LINT_CACHE="$(CURDIR)/dist/lint-cache" $(GOLANGCI_LINT) run $(PACKAGES)
 	$(ACTIONLINT)
-	go test ./internal/codecheck
 
 tool-versions:
 	@echo buf=$(BUF_VERSION) actionlint=$(ACTIONLINT_VERSION)
@@ -50,18 +52,19 @@ tool-versions:
 format:
 	$(GOLANGCI_LINT) fmt
 
-.PHONY: test race race-full
+.PHONY: test race race-full caches
 
 # Runs the tests. Those that need Docker are skipped without it.
 test:
 	go test ./...
 
-# The packages that start goroutines.
-RACE_PACKAGES = ./auth/accounts/... ./consumers/... ./extras/embedded/... ./extras/personaldata/... ./gateway/... \
+# The packages that start goroutines. The slowest comes first, so that it does not run alone at the end.
+RACE_PACKAGES = ./producer/... \
+	./auth/accounts/... ./consumers/... ./extras/embedded/... ./extras/personaldata/... ./gateway/... \
 	./internal/access/... ./internal/app/... ./internal/backup ./internal/base/lifecycle ./internal/base/secret \
 	./internal/base/tracing ./internal/cmdline ./internal/config/datadir ./internal/devserver/... ./internal/http/... \
 	./internal/kafka/partitionlog ./internal/kafka/txn ./internal/model/usercode ./internal/process \
-	./internal/readmodel/... ./producer/... ./query/... ./topology ./variants/compare/...
+	./internal/readmodel/... ./query/... ./topology ./variants/compare/...
 
 # integration/application runs whole applications on embedded servers. The other packages run only their tests without
 # servers.
@@ -71,6 +74,14 @@ race:
 
 race-full:
 	go test -tags integration -race -timeout 25m . ./integration/application $(RACE_PACKAGES)
+
+# Compiles and analyzes what the steps of .ci/run need, in their order, and runs no test.
+caches:
+	go list -export -test -tags integration ./...
+	$(MAKE) linters
+	go -C helm/tests vet ./...
+	go -C benchmarks vet ./...
+	go list -export -test -tags integration -race . ./integration/application $(RACE_PACKAGES)
 
 .PHONY: site site-serve
 

@@ -1,8 +1,6 @@
-# Shared by .ci/run and .ci/full, which source this file in the root of the checkout.
+# Shared by .ci/run and .ci/full, which source this file in the root of the checkout, after steps.sh.
 
 export CQRSFLOW_INTEGRATION=require
-
-step() { printf '\n== %s (at %d s)\n' "$1" "$SECONDS"; }
 
 # install COMMAND PACKAGE installs a Debian package unless the command exists. Installing needs root.
 install() {
