@@ -9,7 +9,9 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
@@ -18,7 +20,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/replies"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -47,6 +51,18 @@ var offIndex = elasticsearch.Index{
 		func(*elasticsearch.Source, *orderv1.OrderState) any { return nil }),
 }
 
+// heldReactor annotates cancelled orders, except while a test locks hold.
+var (
+	hold        sync.Mutex
+	heldReactor = reactor.Spec{Name: "held", BeginAt: consumers.Start, On: []reactor.Handler{
+		reactor.On(func(e *event.Recorded, _ *orderv1.OrderCancelled) (event.StreamID, *orderv1.AnnotateOrder) {
+			hold.Lock()
+			defer hold.Unlock()
+			return e.Stream, &orderv1.AnnotateOrder{Text: "cancelled"}
+		}),
+	}}
+)
+
 func TestMain(m *testing.M) {
 	Main(m, cqrsflow.Config{
 		Prefix:  "shop",
@@ -58,6 +74,7 @@ func TestMain(m *testing.M) {
 	},
 		cqrsflow.Aggregate(selfShipping, cqrsflow.List("status", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
+		reactor.Part(heldReactor),
 		cqrsflow.Policies(order.Policies),
 		cqrsflow.Policies(limitPolicy),
 		elasticsearch.Config{URL: []string{"a URL that would fail the start"}}.Part(offIndex),
@@ -185,4 +202,32 @@ func TestAwaitIdleWaitsForDeadlinesAndLists(t *testing.T) {
 	got, err := Read(t, selfShipping).State(t.Context(), "idle")
 	require.NoError(t, err)
 	assert.Equal(t, orderv1.OrderStatus_ORDER_STATUS_SHIPPED, got.State.GetStatus())
+}
+
+func TestAReactorWithAnUnhandledEventIsNotIdle(t *testing.T) {
+	testmode.RequireServers(t)
+	orders := Client(t, selfShipping)
+	line := &orderv1.Line{Sku: "cd-1", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}}
+	_, err := orders.Do(t.Context(), "held", &orderv1.PlaceOrder{Customer: "ida", Lines: []*orderv1.Line{line}})
+	require.NoError(t, err)
+	AwaitIdle(t)
+
+	hold.Lock()
+	release := sync.OnceFunc(hold.Unlock)
+	defer release()
+	_, err = orders.Do(t.Context(), "held", &orderv1.CancelOrder{})
+	require.NoError(t, err)
+
+	limit := 100 * time.Millisecond
+	poll.Within(t, awaitTimeout, "the reactor is reported as busy", func() bool {
+		limit *= 2 // a busy machine needs longer for a measurement
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		_, err := Start(t).services.Consumers.AwaitIdle(ctx)
+		require.Error(t, err, "the system is idle")
+		return strings.Contains(err.Error(), "held is busy")
+	})
+
+	release()
+	AwaitIdle(t)
 }
