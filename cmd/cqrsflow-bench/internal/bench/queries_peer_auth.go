@@ -31,11 +31,11 @@ func requireClerk(key crypto.PublicKey, pool *pgxpool.Pool, next http.Handler) h
 			return
 		}
 
-		var session string
-		var roles []any
+		session, sessionErr := jwt.Get[string](claims, "sid")
+		roles, rolesErr := jwt.Get[[]any](claims, "roles")
 		issuer, _ := claims.Issuer()
 		audience, _ := claims.Audience()
-		err = errors.Join(claims.Get("sid", &session), claims.Get("roles", &roles))
+		err = errors.Join(sessionErr, rolesErr)
 		if err != nil || issuer != tokenIssuer || !slices.Contains(audience, tokenAudience) {
 			http.Error(w, "invalid token", http.StatusUnauthorized)
 			return
