@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -115,11 +113,6 @@ func RelationsOf(model ReadModel) sqlviews.Relations {
 	}
 
 	return nil
-}
-
-// ViewsOf describes the views of a model for custom queries.
-func ViewsOf(model ReadModel) sqlviews.Views {
-	return sqlviews.Views{Names: slices.Sorted(maps.Keys(model.Views())), Relations: RelationsOf(model)}
 }
 
 // Declared is a ReadModel whose data also depends on a declaration in the application, such as the fields to search.

@@ -27,13 +27,13 @@ func (r *resolver) connectQuery(q *queryserver.Query) error {
 		return configErrorf("the query %s reads a search index, so it cannot have Relations: an index lags "+
 			"behind the relations", q.Path)
 	case q.Reads.IsIndex && len(q.Joins) > 0:
-		return configErrorf("the query %s reads a search index, so it cannot have Joins: it gets no transaction", q.Path)
+		return configErrorf("the query %s reads a search index, so it cannot have Joins", q.Path)
 	}
 
-	q.Views = map[string]sqlviews.Views{q.Model: readmodel.ViewsOf(own.Model)}
+	q.Conditions = map[string]sqlviews.Relations{q.Model: readmodel.RelationsOf(own.Model)}
 	q.JoinActions = map[string][]string{}
 	for _, name := range q.Joins {
-		if _, isRepeated := q.Views[name]; isRepeated {
+		if _, isRepeated := q.Conditions[name]; isRepeated {
 			return configErrorf("the query %s names the read model %s twice: remove it from Joins", q.Path, name)
 		}
 
@@ -44,7 +44,7 @@ func (r *resolver) connectQuery(q *queryserver.Query) error {
 
 		q.Reads.Joins = append(q.Reads.Joins, r.catalog.modelOf(joined))
 		q.JoinActions[name] = r.readActions(joined)
-		q.Views[name] = readmodel.ViewsOf(joined.Model)
+		q.Conditions[name] = readmodel.RelationsOf(joined.Model)
 	}
 
 	q.SchemaVersions = map[string]int{}
@@ -105,8 +105,8 @@ func (r *resolver) readActions(projection readmodel.Projection) (actions []strin
 // checkRelations verifies that each relation of a query belongs to one of its read models.
 func checkRelations(q *queryserver.Query) error {
 	var known []string
-	for _, views := range q.Views {
-		known = append(known, views.Relations.Names()...)
+	for _, relations := range q.Conditions {
+		known = append(known, relations.Names()...)
 	}
 
 	for _, name := range q.Relations {

@@ -14,23 +14,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
-// Views describes the plain views of a read model.
-type Views struct {
-	Names     []string
-	Relations Relations
-}
-
 // Model is a read model that a custom query declares.
 type Model struct {
-	Name  string
-	Views Views
+	Name      string
+	Relations Relations
 	// Scope contains the rows that the caller may see.
 	Scope policy.Scope
 }
 
 // CanFilter reports whether the caller gets a filtered copy of a view.
 func (m Model) CanFilter(view string) bool {
-	return m.Scope.IsPartial() && m.Views.Relations.conditionsFor(m.Scope)[view] != ""
+	return m.Scope.IsPartial() && m.Relations.conditionsFor(m.Scope)[view] != ""
 }
 
 // Caller says what the transaction of a custom query may read.
@@ -76,10 +70,9 @@ func (c Caller) Read(ctx context.Context, db pg.DB, read func(pgx.Tx) error) err
 			return read(tx)
 		})
 
-		isUnprepared := pg.SQLState(err) == codeUnprepared
+		code := pg.SQLState(err)
+		isUnprepared := !hasBegun && (code == codeUndefinedObject || code == codeInvalidSchemaName)
 		switch {
-		case !hasBegun && pg.SQLState(err) == codeUndefinedFunction:
-			return errNotMigrated
 		case isUnprepared && attempt == maxAttempts:
 			return fmt.Errorf("%w: %w", event.ErrUnavailable, err)
 		case attempt == maxAttempts, !isUnprepared && !c.mayLackFilter(err):
@@ -102,16 +95,11 @@ func (c Caller) mayLackFilter(err error) bool {
 	return isRefused && model.CanFilter(refusal.View)
 }
 
-const codeUndefinedFunction = "42883"
-
-var errNotMigrated = fmt.Errorf("%w: the views cannot restrict callers until `cqrsflow migrate` or the role project "+
-	"of this release has run", event.ErrUnavailable)
-
 // begin returns the statements that begin the transaction, and the filters that it uses. All settings end with the
 // transaction, so it also works behind a pooler.
 func (c Caller) begin(names pg.Names) (statements string, filters []filter, err error) {
-	var schemas, readable, guarded []string
-	var user string
+	var schemas, readable []string
+	var user, checks string // A check fails if its seal or its filter does not exist.
 	for _, model := range c.Models {
 		if model.Scope.IsAll() {
 			readable = append(readable, model.Name)
@@ -121,9 +109,10 @@ func (c Caller) begin(names pg.Names) (statements string, filters []filter, err 
 			filters = append(filters, added)
 			schemas = append(schemas, added.schema)
 			user = model.Scope.User
+			checks += `, '"` + added.schema + `"'::regnamespace`
 		}
 		if c.isRestrictedIn(model) {
-			guarded = append(guarded, model.Views.Names...)
+			checks += ", '" + sealOf(names, model.Name) + "'::regtype"
 		}
 	}
 
@@ -140,12 +129,8 @@ func (c Caller) begin(names pg.Names) (statements string, filters []filter, err 
 		err = errors.Join(err, event.CheckStreamID(user))
 		statements += `, set_config('cqrsflow.user', '` + user + `', true)`
 	}
-	if c.isRestricted() {
-		statements += fmt.Sprintf(`, "%s".require_views('{%s}', '%s', '{%s}', '"%[1]s".guard')`,
-			names.Meta(), quoteAll(schemas), names.Views(), quoteAll(guarded))
-	}
 
-	return statements, filters, err
+	return statements + checks, filters, err
 }
 
 // quoteAll returns names as the elements of a search path or of an array literal.
@@ -157,7 +142,7 @@ func quoteAll(names []string) string {
 	return `"` + strings.Join(names, `","`) + `"`
 }
 
-// prepare adds the guards and creates the filters that the caller needs.
+// prepare creates the seals and the filters that the caller needs.
 func (c Caller) prepare(ctx context.Context, db pg.DB) error {
 	for _, model := range c.Models {
 		err := pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
@@ -170,7 +155,7 @@ func (c Caller) prepare(ctx context.Context, db pg.DB) error {
 				return err
 			}
 
-			if err := Guard(ctx, tx, db.Names, model.Name); err != nil || !model.Scope.IsPartial() {
+			if err := seal(ctx, tx, db.Names, model.Name); err != nil || !model.Scope.IsPartial() {
 				return err
 			}
 

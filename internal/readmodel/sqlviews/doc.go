@@ -13,6 +13,9 @@
 // Two releases with different conditions use different filters.
 //
 // Invariant: if the plain views of a read model have their guards, its filters show the same version. Guard maintains
-// this by dropping the filters whenever it adds a guard, and each transaction checks the guards before its first
-// statement. That check is needed because release 0.2.0 replaces views without knowing either.
+// this by dropping the filters whenever it adds a guard.
+//
+// Release 0.2.0 replaces views without knowing either. So a restricted transaction also requires a seal, which is
+// created after the guards have been checked, and which a trigger drops when any release switches, empties or
+// withdraws the read model.
 package sqlviews

@@ -19,7 +19,7 @@ type filter struct {
 }
 
 func filterFor(names pg.Names, model Model) filter {
-	conditions := model.Views.Relations.conditionsFor(model.Scope)
+	conditions := model.Relations.conditionsFor(model.Scope)
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", model.Name, conditions)) // fmt sorts the keys of a map
 	return filter{model: model.Name, schema: names.Of(fmt.Sprintf("rows_%x", sum[:6])), conditions: conditions}
 }

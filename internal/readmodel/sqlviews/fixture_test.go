@@ -37,7 +37,8 @@ func ledger() projection.Spec {
 		CREATE VIEW total AS SELECT sum(cents) FROM account;
 		CREATE VIEW all_account AS TABLE account;`)
 	spec.SQLViews = map[string]string{
-		"accounts": "account", "entries": "entry", "totals": "total", "report": "all_account", "all_accounts": "account",
+		"accounts": "account", "entries": "entry", "totals": "total",
+		"report": "all_account", "all_accounts": "account",
 	}
 	own := map[string]string{
 		"owner": "owner = $user", "advisor": "advisor = $user -- may be null", "watchers": "watchers @> ARRAY[$user]",
@@ -107,7 +108,7 @@ func (b *bank) exec(sql string, args ...any) {
 }
 
 func declare(spec projection.Spec, scope policy.Scope) sqlviews.Model {
-	return sqlviews.Model{Name: spec.Name, Views: readmodel.ViewsOf(consumerserver.CustomModel(spec)), Scope: scope}
+	return sqlviews.Model{Name: spec.Name, Relations: spec.Relations, Scope: scope}
 }
 
 func callerOf(models ...sqlviews.Model) sqlviews.Caller { return sqlviews.Caller{Models: models} }

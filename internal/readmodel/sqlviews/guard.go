@@ -10,13 +10,18 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
-// The SQLSTATEs of the functions in the migration 00017_guards.sql of package postgres.
+// codeRefused is the SQLSTATE with which the function guard refuses a read model. Package postgres creates it.
+const codeRefused = "CQ003"
+
+// The SQLSTATEs for a missing function, type and schema.
 const (
-	codeRefused    = "CQ003"
-	codeUnprepared = "CQ004"
+	codeUndefinedFunction = "42883"
+	codeUndefinedObject   = "42704"
+	codeInvalidSchemaName = "3F000"
 )
 
 // Refusal is the failure of a statement at the guard of a plain view.
@@ -94,6 +99,26 @@ func Guard(ctx context.Context, tx pgx.Tx, names pg.Names, model string) error {
 	}
 
 	return DropFilters(ctx, tx, names, model)
+}
+
+// sealOf returns the quoted name of the domain that exists while the views of a read model are known to have guards.
+func sealOf(names pg.Names, model string) string {
+	return `"` + names.Meta() + `"."` + model + `_is_guarded"`
+}
+
+// seal guards the views of a locked read model, and creates its seal.
+func seal(ctx context.Context, tx pgx.Tx, names pg.Names, model string) error {
+	err := Guard(ctx, tx, names, model)
+	if pg.SQLState(err) == codeUndefinedFunction {
+		return fmt.Errorf("%w: the views cannot restrict callers until `cqrsflow migrate` or the role project of this "+
+			"release has run", event.ErrUnavailable)
+	}
+	if err != nil {
+		return err
+	}
+
+	_, err = tx.Exec(ctx, fmt.Sprintf("DROP DOMAIN IF EXISTS %s; CREATE DOMAIN %[1]s AS boolean", sealOf(names, model)))
+	return err
 }
 
 const isNoCustomQuery = `coalesce(current_setting('cqrsflow.readable', true), '') = ''`

@@ -39,7 +39,7 @@ func TestAUserWithFewRowsUsesTheIndexesOfAList(t *testing.T) {
 	const counters = `SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'states'`
 	rowsRead := func(scope policy.Scope, sql string) int {
 		var before, after int
-		caller := callerOf(sqlviews.Model{Name: model.Name(), Views: readmodel.ViewsOf(model), Scope: scope})
+		caller := callerOf(sqlviews.Model{Name: model.Name(), Relations: readmodel.RelationsOf(model), Scope: scope})
 		require.NoError(t, caller.Read(t.Context(), db, func(tx pgx.Tx) error {
 			require.NoError(t, tx.QueryRow(t.Context(), counters).Scan(&before))
 			if _, err := sortedRows(t.Context(), tx, sql); err != nil {

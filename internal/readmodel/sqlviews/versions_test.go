@@ -50,7 +50,8 @@ func TestAQueryIsRepeatedIfItsFilterIsDroppedMeanwhile(t *testing.T) {
 	var calls int
 	var rows []string
 	err := owner("ada").Read(t.Context(), b.db, func(tx pgx.Tx) (err error) {
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			b.replaceLedger()
 		}
 
@@ -100,12 +101,12 @@ func TestViewsOfTheFormerRelease(t *testing.T) {
 	b.exec(`CREATE TABLE switched (LIKE cqrsflow_ledger_v1.account);
 		INSERT INTO switched (id, owner) VALUES ('a-2', 'ada'), ('bea-2', 'bea')`)
 	const replace = `CREATE OR REPLACE VIEW {views}.accounts AS TABLE switched;
-		CREATE OR REPLACE VIEW {views}.all_accounts AS TABLE switched`
+		CREATE OR REPLACE VIEW {views}.all_accounts AS TABLE switched;`
 
-	b.exec(replace)
+	b.exec(replace + `UPDATE {meta}.consumers SET active_version = 1`)
 	assert.Equal(t, []string{"a-2"}, b.mustRead(owner("ada"), `SELECT id FROM accounts`))
 
-	b.exec(replace)
+	b.exec(replace + `UPDATE {meta}.consumers SET filled_version = 1`)
 	_, err := b.read(sqlviews.Caller{Tenant: "acme", Models: admin().Models}, `TABLE all_accounts`)
 	assert.ErrorContains(t, err, "the rows of all tenants")
 
@@ -116,7 +117,7 @@ func TestViewsOfTheFormerRelease(t *testing.T) {
 	_, err = b.read(callerOf(), `TABLE accounts`)
 	assert.ErrorContains(t, err, "may not read all rows", "migrate also guards the views of another schema version")
 
-	b.exec(replace + `; DROP FUNCTION {meta}.require_views`)
+	b.exec(replace + `UPDATE {meta}.consumers SET withdrawn = false; ALTER FUNCTION {meta}.guard RENAME TO later`)
 	_, err = b.read(owner("ada"), `TABLE accounts`)
 	assert.ErrorIs(t, err, event.ErrUnavailable, "before any migration")
 	assert.Len(t, b.mustRead(admin(), `TABLE accounts`), 2)

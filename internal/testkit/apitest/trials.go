@@ -99,7 +99,8 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 					return nil, errors.New("secret")
 				}
 
-				return []string{r.Path["who"], caller.Models[0].Scope.String(), r.Principal.ID, r.Params.Get("why")}, nil
+				scope := caller.Models[0].Scope
+				return []string{r.Path["who"], scope.String(), r.Principal.ID, r.Params.Get("why")}, nil
 			},
 		}
 	}

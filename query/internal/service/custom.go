@@ -33,8 +33,8 @@ type Query struct {
 	Action string
 	// JoinActions contains the actions that policies must permit for each joined read model, by its name.
 	JoinActions map[string][]string
-	// Views describes the views of the read models, by the name of the read model.
-	Views map[string]sqlviews.Views
+	// Conditions contains the relations of each read model, by its name.
+	Conditions map[string]sqlviews.Relations
 }
 
 // FindCustomQuery returns the custom query with a path, or event.ErrConfig if there is none.

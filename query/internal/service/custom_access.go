@@ -34,10 +34,11 @@ func (s *Service) authorizeCustomQuery(ctx context.Context, origin access.Origin
 		return sqlviews.Caller{}, s.cfg.Guard.DenyRead(ctx, origin, q.Action, reason)
 	}
 
-	models := []sqlviews.Model{{Name: q.Reads.Name, Views: q.Views[q.Reads.Name], Scope: scope}}
+	models := []sqlviews.Model{{Name: q.Reads.Name, Relations: q.Conditions[q.Reads.Name], Scope: scope}}
 	for _, joined := range q.Reads.Joins {
-		name := joined.Name
-		models = append(models, sqlviews.Model{Name: name, Views: q.Views[name], Scope: s.scopeOfJoin(ctx, q, name)})
+		models = append(models, sqlviews.Model{
+			Name: joined.Name, Relations: q.Conditions[joined.Name], Scope: s.scopeOfJoin(ctx, q, joined.Name),
+		})
 	}
 
 	return sqlviews.Caller{Tenant: principal.Tenant(ctx), Models: models}, nil
@@ -50,7 +51,7 @@ func (o Operation) hasRelation(name string) bool { return slices.Contains(o.Rela
 
 // canFilter reports whether a permission for only some rows is enough for a joined read model.
 func (q Query) canFilter(model string) bool {
-	return len(q.Relations) > 0 && len(q.Views[model].Relations) > 0
+	return len(q.Relations) > 0 && len(q.Conditions[model]) > 0
 }
 
 // scopeOfJoin returns the rows of a joined read model that the caller may see. It is never narrowed, because a join

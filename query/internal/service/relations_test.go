@@ -206,10 +206,10 @@ func (f *fixture) runQuery(spec query.Spec[string]) (any, error) {
 func (f *fixture) runSpec(spec query.Spec[string]) (any, error) {
 	model := enginetest.ListProjection(f.list.List).Model
 	custom := service.CustomQuery{
-		Operation: service.OperationOf(spec),
-		Reads:     f.list.States.Model(),
-		Action:    "lab-tests.read",
-		Views:     map[string]sqlviews.Views{model.Name(): readmodel.ViewsOf(model)},
+		Operation:  service.OperationOf(spec),
+		Reads:      f.list.States.Model(),
+		Action:     "lab-tests.read",
+		Conditions: map[string]sqlviews.Relations{model.Name(): readmodel.RelationsOf(model)},
 	}
 	custom.Handle = func(ctx context.Context, caller sqlviews.Caller, r *query.Request) (any, error) {
 		return custom.Run(ctx, f.side.Store.Pool(), caller, r)
@@ -335,7 +335,8 @@ func TestEachWayToRunAStatementIsRestricted(t *testing.T) {
 			return f.runSpec(query.Spec[string]{
 				Relations: bothRelations,
 				Handle: func(ctx context.Context, r *query.Request) (id string, err error) {
-					if err = read(ctx, r.Tx, "SELECT max(id) FROM "+from, &id); id == "d" {
+					err = read(ctx, r.Tx, "SELECT max(id) FROM "+from, &id)
+					if id == "d" {
 						err = fmt.Errorf("%w: the last ID is %s", event.ErrInvalid, id)
 					}
 

@@ -39,26 +39,16 @@ END $$;
 -- All readers of the views need this, whatever the database's default privileges are.
 GRANT EXECUTE ON FUNCTION guard TO PUBLIC;
 
--- Fails unless the filters exist, and those of the views that exist use the function guard.
+-- The domain <consumer>_is_guarded is a seal, which says that the views of a read model have their guards. It is a type, because each
+-- query looks for it, and reading a row would cost more. Release 0.2.0 removes the guards when it replaces the views, but it then also
+-- changes one of these columns.
 -- +goose StatementBegin
-CREATE FUNCTION require_views(filters text[], view_schema text, views text[], guard regproc) RETURNS void LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    name    text;
-    view_id oid;
+CREATE FUNCTION drop_seal() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
-    FOREACH name IN ARRAY filters LOOP
-        IF to_regnamespace(quote_ident(name)) IS NULL THEN
-            RAISE SQLSTATE 'CQ004' USING MESSAGE = format('the schema %s with filtered views does not exist yet', name);
-        END IF;
-    END LOOP;
-    FOREACH name IN ARRAY views LOOP
-        view_id = to_regclass(format('%I.%I', view_schema, name));
-        PERFORM FROM pg_depend
-        WHERE classid = 'pg_rewrite'::regclass AND objid = (SELECT oid FROM pg_rewrite WHERE ev_class = view_id AND rulename = '_RETURN')
-            AND refclassid = 'pg_proc'::regclass AND refobjid = guard;
-        IF NOT FOUND AND view_id IS NOT NULL THEN
-            RAISE SQLSTATE 'CQ004' USING MESSAGE = format('the view %s has no guard yet', name);
-        END IF;
-    END LOOP;
+    EXECUTE format('DROP DOMAIN IF EXISTS %I.%I', TG_TABLE_SCHEMA, OLD.consumer || '_is_guarded');
+    RETURN NULL;
 END $$;
 -- +goose StatementEnd
+
+CREATE TRIGGER drop_seal AFTER UPDATE OF active_version, filled_version, withdrawn OR DELETE ON consumers
+FOR EACH ROW EXECUTE FUNCTION drop_seal();
