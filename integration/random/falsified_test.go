@@ -96,9 +96,16 @@ func creditAt(recorded time.Time, principal string) message {
 }
 
 func TestTheCheckOfWaiversCanFail(t *testing.T) {
-	f := facts{waivers: []waiver{{bank.Reactor, "r", time.Now()}}}
-	assertVerdict(t, "", checkWaivers(f, eventLog{}))
-	assertVerdict(t, "settled", checkWaivers(f, eventLog{account("north", "a0"): {&bankv1.Credited{Ref: "r"}}}))
+	decided := time.Now()
+	before := []message{creditAt(decided.Add(-time.Second), inboundPrincipal)}
+	after := []message{creditAt(decided.Add(time.Second), inboundPrincipal)}
+	f := facts{waivers: []waiver{{bank.Inbound, "r", decided}}}
+	assertVerdict(t, "", checkWaivers(f, nil))
+	assertVerdict(t, "settled", checkWaivers(f, before))
+
+	f.hasResentDeposits = true
+	assertVerdict(t, "", checkWaivers(f, before))
+	assertVerdict(t, "settled", checkWaivers(f, after))
 }
 
 func TestTheLawOfSeeksCanFail(t *testing.T) {

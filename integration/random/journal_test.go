@@ -38,6 +38,8 @@ type facts struct {
 	reactorBlamedAt time.Time
 	// waivers are the rejected commands of consumers that the operator has dropped.
 	waivers []waiver
+	// hasResentDeposits is true once the owner of the inbound topic has sent its records again.
+	hasResentDeposits bool
 	// skips counts the events and records that seeks have said they would skip, by consumer.
 	skips map[string]int
 	// repairs has an element for each job in each request to retry or drop.

@@ -148,7 +148,7 @@ func senderOf(e message) string {
 }
 
 // checkWaivers requires that a rejected command stays without effect once the operator has dealt with it.
-func checkWaivers(f facts, log eventLog) error {
+func checkWaivers(f facts, events []message) error {
 	// A second attempt can be on its way while the operator drops the dead letter of the first one.
 	if f.mayDelayCommands() {
 		return nil
@@ -156,7 +156,13 @@ func checkWaivers(f facts, log eventLog) error {
 
 	var errs []error
 	for _, w := range f.waivers {
-		if f.stands(w.decided) && log.countCredits(w.ref) > 0 {
+		isViolation := func(e message) bool {
+			credited, isCredit := e.body.(*bankv1.Credited)
+			// The account can reject a record, and accept its copy before the operator has seen the dead letter.
+			isEarlierCopy := w.consumer == bank.Inbound && f.hasResentDeposits && e.recorded().Before(w.decided)
+			return isCredit && credited.Ref == w.ref && !isEarlierCopy
+		}
+		if f.stands(w.decided) && slices.ContainsFunc(events, isViolation) {
 			errs = append(errs,
 				lawEffects.violated("%s has carried out %s after its rejection was settled", w.consumer, w.ref))
 		}

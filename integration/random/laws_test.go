@@ -102,7 +102,7 @@ func (r *run) checkResults(ended time.Time) error {
 	return errors.Join(
 		checkEffects(f, log, rejected, period{r.began, ended}, time.Now()),
 		checkRepetitions(events),
-		checkWaivers(f, log),
+		checkWaivers(f, events),
 		checkVariants(events, r.mayVariantHaveFailed(f)),
 		checkOutbound(log, published, f.performedAny("restore", "seek"), f.skips[bank.Outbound]),
 		checkWebhooks(log, string(deliveries), f.givenUp(bank.Webhooks)),

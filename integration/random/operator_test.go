@@ -163,6 +163,7 @@ func (r *run) cancelRebuild(match []string) {
 // resumeInbound also asks the topic's owner for the recent records again, because dead letters may be lost.
 func (r *run) resumeInbound([]string) {
 	r.move(r.processes[0], bank.Inbound, "committed", false)
+	r.journal.record(func(f *facts) { f.hasResentDeposits = true })
 	for _, c := range r.journal.read().calls {
 		if c.deposit != nil && !c.deposit.Old {
 			r.produce(*c.deposit)
