@@ -115,7 +115,7 @@ func take(ctx context.Context, s System, dir string, withoutLogs []string, isFin
 			Format:  formatVersion,
 			IsFinal: isFinal,
 			Prefix:  sys.prefix,
-			Taken:   time.Now().UTC().Truncate(time.Second),
+			Taken:   time.Now().UTC(),
 			dir:     filepath.Join(dir, unfinishedDir),
 		},
 	}
