@@ -70,8 +70,7 @@ func start(scripts string) (*kubernetes, error) {
 		return nil, fmt.Errorf("up.sh did not print the path of the kubeconfig: %s", out)
 	}
 
-	// The version of Helm is that of the chart's other tests.
-	helm, err := k.run("", "go", "-C", "../../helm/tests", "tool", "-n", "helm")
+	helmDir, err := k.installHelm()
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +80,7 @@ func start(scripts string) (*kubernetes, error) {
 		path = m[2] + ":" + path
 	}
 
-	path = filepath.Dir(helm) + ":" + path
+	path = helmDir + ":" + path
 	k.env = append(k.env, "KUBECONFIG="+m[1], "PATH="+path)
 	if err := os.Setenv("PATH", path); err != nil { // exec searches this one
 		return nil, err
@@ -108,6 +107,23 @@ func start(scripts string) (*kubernetes, error) {
 
 	_, err = k.run("", "kubectl", "label", "namespace", "default", level+"=restricted")
 	return k, err
+}
+
+// installHelm builds the version of Helm that the chart's other tests use, and returns the program's folder.
+func (k *kubernetes) installHelm() (string, error) {
+	program, err := k.run("", "go", "-C", "../../helm/tests", "list", "-m", "-f", "{{.Path}}/cmd/helm@{{.Version}}",
+		"helm.sh/helm/v4")
+	if err != nil {
+		return "", err
+	}
+
+	dir, err := filepath.Abs("../../dist/helm")
+	if err != nil {
+		return "", err
+	}
+
+	_, err = k.run("", "env", "GOBIN="+dir, "go", "install", program)
+	return dir, err
 }
 
 // servers starts Kafka, PostgreSQL and Elasticsearch, and waits until they are ready.
