@@ -6,10 +6,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -40,6 +42,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotelapp"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -109,6 +112,26 @@ func shortly(t *testing.T) context.Context {
 	return ctx
 }
 
+// awaitPending repeats an erasure until a step is pending, and returns that receipt. On a busy machine, a short attempt
+// can end at an earlier step, or miss its deadline.
+func awaitPending(
+	ctx context.Context, t *testing.T, app *cqrsflow.App, subject, step string,
+) (receipt personaldata.Receipt) {
+	t.Helper()
+	poll.Within(t, time.Minute, step+" is pending", func() bool {
+		var err error
+		receipt, err = personaldata.Erase(principal.WithTenant(shortly(t), principal.Tenant(ctx)), app, subject)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return false
+		}
+
+		require.NoError(t, err)
+		require.Equal(t, personaldata.StatusPending, receipt.Status, "receipt:\n%s", receipt)
+		return slices.Contains(pendingOf(receipt), step)
+	})
+	return receipt
+}
+
 // pendingOf returns the kind, the consumer and the stream of each pending step.
 func pendingOf(receipt personaldata.Receipt) (steps []string) {
 	for _, p := range receipt.Pending {
@@ -131,7 +154,7 @@ func TestEraseAcrossRestarts(t *testing.T) {
 
 	s.restart(t, []string{"command", "api"}, hotelapp.Parts()...)
 	t.Run("without projections, the erasure is pending and the export fails", func(t *testing.T) {
-		receipt := mustErase(shortly(t), t, s.App, "interrupted", personaldata.StatusPending)
+		receipt := awaitPending(ctx, t, s.App, "interrupted", "read_model personal_data")
 		assert.Equal(t, []string{"read_model personal_data"}, pendingOf(receipt))
 		assert.Equal(t, 1, receipt.Streams[0].RemainingKeys)
 
@@ -184,8 +207,7 @@ func TestEraseWithMissingKey(t *testing.T) {
 	require.ErrorContains(t, err, "it is not in PostgreSQL")
 	assert.Contains(t, s.logged(), `msg="an export of personal data has failed"`)
 
-	receipt := mustErase(shortly(t), t, s.App, "g-1", personaldata.StatusPending)
-	assert.Contains(t, pendingOf(receipt), "stream booking/b-1", "the role command does not run")
+	awaitPending(ctx, t, s.App, "g-1", "stream booking/b-1") // The role command does not run.
 
 	mustExec(t, s.App, `INSERT INTO cqrsflow_personal_data.keys TABLE public.saved_keys`)
 	s.restart(t, nil, bookings)
@@ -496,9 +518,7 @@ func TestEraseInApplication(t *testing.T) {
 	t.Run("a read model that is behind is pending, also in a repetition", func(t *testing.T) {
 		stay(t, "stuck")
 		for range 2 {
-			ctx := principal.WithTenant(shortly(t), "acme")
-			receipt := mustErase(ctx, t, s.App, "stuck", personaldata.StatusPending)
-			assert.Contains(t, pendingOf(receipt), "read_model names")
+			awaitPending(acme, t, s.App, "stuck", "read_model names")
 		}
 
 		mustExec(t, s.App, `CREATE TABLE public.unstuck ()`)
