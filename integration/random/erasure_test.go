@@ -104,6 +104,10 @@ func (r *run) erasePerson(s step, p person) {
 				return
 			}
 		case got.Status == "complete" && !isCovered:
+			if r.mayBeReadAgain(p) {
+				return
+			}
+
 			seen = time.Now()
 		case isCovered:
 			r.acceptReceipt(p, got, asked)
@@ -112,6 +116,22 @@ func (r *run) erasePerson(s step, p person) {
 			return
 		}
 	}
+}
+
+// mayBeReadAgain reports whether a restore may have lost a person's deposit, and the log does not show it again yet. A
+// receipt then proves nothing, because the key has outlived the event. docs/guides/backup.md therefore says to repeat
+// erasures only when the inbound topics have caught up.
+func (r *run) mayBeReadAgain(p person) bool {
+	f := r.journal.read()
+	if cause := f.findCall(p.cause); cause.deposit == nil || !anyEndsAfter(f.undone, cause.sent) {
+		return false
+	}
+
+	events, err := r.readEvents()
+	return err != nil || !slices.ContainsFunc(events, func(e message) bool {
+		credited, isCredit := e.body.(*bankv1.Credited)
+		return isCredit && credited.Ref == p.credit
+	})
 }
 
 // acceptReceipt records the final receipt for a recorded name, and checks it at once. asked is when it was requested.
