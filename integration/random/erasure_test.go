@@ -128,10 +128,7 @@ func (r *run) mayBeReadAgain(p person) bool {
 	}
 
 	events, err := r.readEvents()
-	return err != nil || !slices.ContainsFunc(events, func(e message) bool {
-		credited, isCredit := e.body.(*bankv1.Credited)
-		return isCredit && credited.Ref == p.credit
-	})
+	return err != nil || !slices.ContainsFunc(events, func(e message) bool { return isCredit(e.body, p.credit) })
 }
 
 // acceptReceipt records the final receipt for a recorded name, and checks it at once. asked is when it was requested.

@@ -157,10 +157,9 @@ func checkWaivers(f facts, events []message) error {
 	var errs []error
 	for _, w := range f.waivers {
 		isViolation := func(e message) bool {
-			credited, isCredit := e.body.(*bankv1.Credited)
 			// The account can reject a record, and accept its copy before the operator has seen the dead letter.
 			isEarlierCopy := w.consumer == bank.Inbound && f.hasResentDeposits && e.recorded().Before(w.decided)
-			return isCredit && credited.Ref == w.ref && !isEarlierCopy
+			return isCredit(e.body, w.ref) && !isEarlierCopy
 		}
 		if f.stands(w.decided) && slices.ContainsFunc(events, isViolation) {
 			errs = append(errs,

@@ -91,11 +91,17 @@ func (log eventLog) has(s stream, ref string) bool {
 	})
 }
 
+// isCredit reports whether an event is a credit with a ref.
+func isCredit(body proto.Message, ref string) bool {
+	credited, ok := body.(*bankv1.Credited)
+	return ok && credited.Ref == ref
+}
+
 // countCredits returns the number of credits with a ref.
 func (log eventLog) countCredits(ref string) (count int) {
 	for _, events := range log {
 		for _, event := range events {
-			if credited, ok := event.(*bankv1.Credited); ok && credited.Ref == ref {
+			if isCredit(event, ref) {
 				count++
 			}
 		}
