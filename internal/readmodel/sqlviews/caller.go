@@ -33,6 +33,8 @@ type Caller struct {
 	Tenant string
 	// Models are the declared read models. The views of all others fail.
 	Models []Model
+	// Checked is shared by all callers. With the zero value, each statement is checked every time.
+	Checked Checked
 }
 
 // Model returns a declared read model, or false if the query does not declare it.
@@ -64,7 +66,7 @@ func (c Caller) Read(ctx context.Context, db pg.DB, read func(pgx.Tx) error) err
 		err := pgx.BeginTxFunc(ctx, db, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 			hasBegun = true
 			if c.isRestricted() {
-				return readRestricted(tx, db.Names, filters, read)
+				return c.readRestricted(tx, db.Names, filters, read)
 			}
 
 			return read(tx)

@@ -75,6 +75,47 @@ func TestEveryOtherWayToAViewFails(t *testing.T) {
 	}
 }
 
+func TestNoObjectOfTheApplicationGetsPastTheViews(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	b.exec(`CREATE MATERIALIZED VIEW "Copied Rows" AS TABLE cqrsflow_views.accounts;
+		CREATE VIEW of_copy AS TABLE "Copied Rows";
+		CREATE VIEW of_table AS TABLE cqrsflow_ledger_v1.account;
+		CREATE MATERIALIZED VIEW copy_of_table AS TABLE of_table;
+		CREATE FUNCTION direct() RETURNS int LANGUAGE sql AS 'SELECT min(cents) FROM cqrsflow_ledger_v1.account';
+		CREATE FUNCTION bound() RETURNS int RETURN direct();
+		CREATE FUNCTION by_path() RETURNS int LANGUAGE plpgsql SET search_path = cqrsflow_ledger_v1
+			AS 'BEGIN RETURN (SELECT min(cents) FROM account); END';
+		CREATE FUNCTION as_bea() RETURNS int LANGUAGE plpgsql
+			AS 'BEGIN SET LOCAL "cqrsflow.user" = bea; RETURN (SELECT min(cents) FROM accounts); END';
+		CREATE SCHEMA reports;
+		CREATE MATERIALIZED VIEW reports.entries AS TABLE cqrsflow_views.entries;
+		CREATE MATERIALIZED VIEW rates AS SELECT 19 AS percent;
+		CREATE FUNCTION countdown(n int) RETURNS int LANGUAGE plpgsql
+			AS 'BEGIN RETURN CASE WHEN n > 0 THEN countdown(n - 1) ELSE (SELECT min(cents) FROM accounts) END; END'`)
+
+	ada := owner("ada")
+	ada.Checked = sqlviews.NewChecked()
+	for sql, want := range map[string]string{
+		`SELECT id FROM "Copied Rows"`: "materialized view public.Copied Rows has a copy of all rows of cqrsflow_views.accounts",
+		`SELECT id FROM of_copy`:       "materialized view public.Copied Rows",
+		`TABLE reports.entries`:        "materialized view reports.entries",
+		`SELECT id FROM OF_TABLE`:      "the view public.of_table names the schema cqrsflow_ledger_v1",
+		`SELECT id FROM copy_of_table`: "the view public.of_table",
+		`SELECT bound()`:               "the function public.direct",
+		`SELECT by_path()`:             "the function public.by_path",
+		`SELECT as_bea()`:              "the function public.as_bea changes the tenant, the user",
+	} {
+		b.mustRead(admin(), sql)
+		for range 2 {
+			_, err := b.read(ada, sql)
+			assert.ErrorContains(t, err, want, sql)
+		}
+	}
+
+	assert.Equal(t, []string{"2000 19 1000"}, b.mustRead(ada, `SELECT amount, percent, countdown(2) FROM entries, rates`))
+}
+
 func TestAnImmutableFunctionCannotKeepTheRowsOfACaller(t *testing.T) {
 	t.Parallel()
 	b := newBank(t)

@@ -41,7 +41,7 @@ func (s *Service) authorizeCustomQuery(ctx context.Context, origin access.Origin
 		})
 	}
 
-	return sqlviews.Caller{Tenant: principal.Tenant(ctx), Models: models}, nil
+	return sqlviews.Caller{Tenant: principal.Tenant(ctx), Models: models, Checked: s.checked}, nil
 }
 
 // narrow returns the part of a scope of the query's own read model that its Relations cover.

@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/sqlviews"
 )
 
 // Config configures a Service.
@@ -95,6 +96,8 @@ type Service struct {
 	turns *Turns
 	// waits counts the queries that are waiting for positions.
 	waits tenantWaits
+	// checked is shared by all custom queries.
+	checked sqlviews.Checked
 }
 
 // callerShareDivisor limits one caller to a quarter of the connections.
@@ -104,6 +107,7 @@ const callerShareDivisor = 4
 func New(cfg Config) *Service {
 	return &Service{
 		cfg:          cfg,
+		checked:      sqlviews.NewChecked(),
 		callerReads:  newCallerQuota(cfg.Connections / callerShareDivisor),
 		tenantReads:  share.NewPool(int64(cfg.Connections)),
 		callerQueues: newQueues(cfg.Connections/callerShareDivisor, ownQueries),
