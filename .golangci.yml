@@ -191,6 +191,7 @@ linters:
             - "!${config-path}/consumers/connectors/**"
             - "!${config-path}/consumers/elasticsearch/**"
             - "!${config-path}/consumers/replies/**"
+            - "!${config-path}/consumers/schedule/**"
             - "!${config-path}/extras/**"
             - "!${config-path}/gateway/**"
             - "!${config-path}/variants/**"
@@ -217,6 +218,7 @@ linters:
             - "!${config-path}/consumers/connectors/**"
             - "!${config-path}/consumers/elasticsearch/**"
             - "!${config-path}/consumers/replies/**"
+            - "!${config-path}/consumers/schedule/**"
             - "!${config-path}/extras/**"
             - "!${config-path}/gateway/**"
             - "!${config-path}/variants/**"
@@ -236,6 +238,7 @@ linters:
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/connectors, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/elasticsearch, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/replies, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/schedule, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/extras, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/gateway, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/variants, desc: "rule 5: the core imports no feature"}

@@ -20,6 +20,7 @@ generate: third-party
 	$(BUF) generate internal/testkit/dcb --output internal/testkit/dcb
 	$(BUF) generate internal/testkit/freight --output internal/testkit/freight
 	$(BUF) generate internal/testkit/hotel --output internal/testkit/hotel
+	$(BUF) generate internal/testkit/lending --output internal/testkit/lending
 	$(BUF) generate integration/random/internal --output integration/random/internal
 	$(BUF) generate docs/examples/giftcard --output docs/examples/giftcard
 	$(BUF) generate docs/examples/ticket --output docs/examples/ticket

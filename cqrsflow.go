@@ -20,10 +20,11 @@
 //   - A projection fills SQL tables (projection.Part), and [Query] serves them over HTTP.
 //   - A reactor turns events into commands (reactor.Part). Reactors are also known as process managers or sagas.
 //   - A subscriber calls other systems (subscriber.Part).
+//   - A schedule runs a job at fixed times (schedule.Part).
 //
 // Every kind of consumer has a package below consumers, with a Spec and a function Part.
 //
-// [Route] and [Worker] add custom code: HTTP handlers, background work and recurring jobs.
+// [Route] and [Worker] add custom code: HTTP handlers and background work.
 //
 // In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
 //
@@ -90,8 +91,8 @@ type AggregateOption struct{ apply func(*program.Entry) }
 // Policies for the action "tickets.read" decide which rows a caller may see. They can restrict users to the rows to
 // which these users are related (see [decider.Relation]).
 //
-// Times are compared to the microsecond. The createdAt and updatedAt of a row are the recorded times of the stream's
-// first and latest event.
+// Times are compared to the microsecond. The createdAt and updatedAt of a row are the recorded times of the event that
+// has created the stream, and of its latest event.
 //
 // A list that is added later is filled from the events in Kafka. Until it has caught up, queries wait, and then fail
 // with [query.ErrBehind]. While a deployment rebuilds a list, a new process reads the previous release's list, which
@@ -156,6 +157,9 @@ func PublicList(personalFields ...string) AggregateOption {
 // set, no command is due, so an event handler should clear the field when the deadline no longer applies. A deadline
 // also applies if [decider.View] omits the field or hides the stream.
 //
+// The argument at says which effective time the command and its events have, and so do the commands of the reactors
+// that follow from them. The two times differ much after an outage, and if the field is set to a time in the past.
+//
 // The command usually arrives within a second or two after the time. Deadlines are found in the list, which can lag
 // behind. The command's handler is therefore called only if the deadline is still due in the stream's current state.
 // A command that is rejected or appends no events is sent again within a minute. The "api" role sends the command, with
@@ -168,11 +172,23 @@ func PublicList(personalFields ...string) AggregateOption {
 // The field need not be one of those in [List]. Register the handler with [decider.Internal] if only the deadline may
 // send the command. Operators see a deadline as a consumer, which they can pause. Its name consists of the aggregate
 // and the field, such as "invoice.keepUntil" for the field keep_until.
-func Deadline(field string, command proto.Message) AggregateOption {
-	return AggregateOption{func(p *program.Entry) {
-		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})
-	}}
+func Deadline(field string, command proto.Message, at DeadlineTime) AggregateOption {
+	declared := program.Deadline{Field: field, Command: command, Time: program.DeadlineTime(at)}
+	return AggregateOption{func(p *program.Entry) { p.Deadlines = append(p.Deadlines, declared) }}
 }
+
+// DeadlineTime selects the effective time of the command of a [Deadline], which its handler gets as CommandInfo.Time.
+// The time at which the command is decided is always in CommandInfo.RecordedTime.
+type DeadlineTime string
+
+const (
+	// DueTime is the time in the deadline's field. A fee that was due on 20 August is booked on that day, however late
+	// the command is sent. If the handler computes the next deadline from this time, each missed period is made up for.
+	DueTime = DeadlineTime(program.DueTime)
+	// FiringTime is the time at which the command is decided. If the handler computes the next deadline from this time,
+	// an outage causes only one command, as suits a weekly reminder.
+	FiringTime = DeadlineTime(program.FiringTime)
+)
 
 // Query adds an HTTP query on the read model of a custom projection. It has the same authentication, policies and
 // limits as the built-in queries.
@@ -198,9 +214,12 @@ func Policies(text string) Part { return program.PartOf(program.Entry{Policies: 
 // already exist. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/tenants.md for details.
 func Tenants() Part { return program.PartOf(program.Entry{Tenants: true}) }
 
-// Removed declares that the aggregate types, reactors, subscribers or outbound topics with these names are
+// Removed declares that the aggregate types, reactors, subscribers, schedules or outbound topics with these names are
 // missing on purpose, and were not renamed. Their data is neither deleted nor read. Keep the declaration in later
 // releases, like a reserved field of a protobuf message.
+//
+// A name can also be that of a deleted handler, such as "payouts:order.v1.Paid:wallet.v1.Credit", which the error at
+// the start gives. Remove a handler only when its consumer has finished all events that need it.
 //
 // Streams and progress are stored under names, so a renamed part would start without its data. An application therefore
 // fails to start if it lacks an aggregate type that has events, or if it lacks one of the other parts and has a new

@@ -26,6 +26,7 @@ require (
 	github.com/lestrrat-go/jwx/v4 v4.11.0
 	github.com/moby/moby/api v1.57.1
 	github.com/moby/moby/client v0.6.4
+	github.com/netresearch/go-cron v0.19.0
 	github.com/pierrec/lz4/v4 v4.2.1
 	github.com/pquerna/otp v1.5.0
 	github.com/pressly/goose/v3 v3.30.2

@@ -75,6 +75,7 @@ nav:
           - guides/decisions.md
           - guides/transactions.md
           - guides/sagas.md
+          - guides/schedules.md
           - guides/subscribers.md
           - guides/schema-evolution.md
           - guides/testing.md

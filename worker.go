@@ -7,8 +7,9 @@ import (
 )
 
 // Worker adds a function that runs in the background of every process with the "api" role, for example to refresh a
-// cache. Because every process runs it, give its commands idempotency keys (see producer.WithIdempotencyKey). The name
-// appears in logs, metrics and /readyz. It has 1 to 64 of the characters a-z 0-9 _ -, and begins with a letter.
+// cache. For a job that runs once at fixed times, use package schedule instead. Because every process runs a worker,
+// give its commands idempotency keys (see producer.WithIdempotencyKey). The name appears in logs, metrics and /readyz.
+// It has 1 to 64 of the characters a-z 0-9 _ -, and begins with a letter.
 //
 // run is called when the App is ready, and acts as the service "app". If run returns an error or panics, it is called
 // again after a pause, which grows from a second to a minute. If run returns nil, the worker has finished.
@@ -21,11 +22,6 @@ import (
 // A worker can use [App.Pool] for SQL. It does not wait for the read models, so a list can lack the latest streams. It
 // is not a consumer, so operators cannot pause it. The process stays ready while a worker fails, and the Helm chart has
 // an alert for its restarts. With the chart, calls to other systems need networkPolicy.extraEgress.
-//
-// If a recurring job needs a cron expression, a time zone or a history of runs, let a Kubernetes CronJob call a [Route]
-// instead. Check the caller's permission in that route, and keep the idempotency keys, because Kubernetes can start a
-// job twice. A route may take at most one minute, so a longer job must continue where it has stopped when the CronJob
-// retries it.
 func Worker(name string, run func(ctx context.Context, app *App) error) Part {
 	worker := program.Worker{Name: name}
 	if run != nil {

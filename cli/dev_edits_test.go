@@ -148,7 +148,7 @@ func TestDevFoldsAgainAfterAnEdit(t *testing.T) {
 
 // hotelWithUsers returns the parts of a hotel whose bookings have a reactor and a subscriber that begin at the end.
 func (d *hotelDev) hotelWithUsers(bookings cqrsflow.Part, more ...cqrsflow.Part) []cqrsflow.Part {
-	register := reactor.On(func(_ *event.Recorded, e *hotelv1.Booked) (event.StreamID, *hotelv1.Register) {
+	register := reactor.Handle(func(_ *event.Recorded, e *hotelv1.Booked) (event.StreamID, *hotelv1.Register) {
 		return event.StreamID(e.GuestId), &hotelv1.Register{Name: e.GetContact().GetName()}
 	})
 	greet := subscriber.On(func(_ context.Context, recorded *event.Recorded, e *hotelv1.Booked) error {

@@ -65,7 +65,7 @@ const ledgerHeader = "entry,action,purse,amount,to\n"
 // Its subscriber never returns for the purse "stuck".
 func purseParts() []cqrsflow.Part {
 	taxes := reactor.Spec{Name: "taxes", BeginAt: consumers.Start, On: []reactor.Handler{
-		reactor.On(func(e *event.Recorded, credited *schoolv1.Credited) (event.StreamID, *schoolv1.Credit) {
+		reactor.Handle(func(e *event.Recorded, credited *schoolv1.Credited) (event.StreamID, *schoolv1.Credit) {
 			if name, isTaxed := strings.CutPrefix(string(e.Stream), "taxed-"); isTaxed {
 				return event.StreamID("tax-" + name), &schoolv1.Credit{Amount: credited.GetAmount()}
 			}

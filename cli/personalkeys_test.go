@@ -81,7 +81,7 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 			_, err := hotel.Guests.Do(tx, tx.Stream, &hotelv1.Note{Text: "with " + other.Name})
 			return err
 		}))
-	register := reactor.On(func(_ *event.Recorded, e *hotelv1.Booked) (event.StreamID, *hotelv1.Register) {
+	register := reactor.Handle(func(_ *event.Recorded, e *hotelv1.Booked) (event.StreamID, *hotelv1.Register) {
 		return event.StreamID(e.GuestId), &hotelv1.Register{Name: e.GetContact().GetName()}
 	})
 	greet := subscriber.On(func(_ context.Context, recorded *event.Recorded, e *hotelv1.Booked) error {

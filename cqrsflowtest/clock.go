@@ -25,8 +25,8 @@ func Now(t testing.TB) time.Time {
 // Advance moves the system's time forward by d, which must not be negative. The clock keeps running afterwards.
 //
 // Commands that are sent after Advance has returned get the new time, as their recorded time and in their handlers.
-// Deadlines and the retries of inbound records notice the new time within a second or two; use [Await] to wait for
-// their effects. Timeouts, access tokens, the tickers of workers and time.Now are not affected.
+// Deadlines, schedules and the retries of inbound records notice the new time within a second or two; use [Await] to
+// wait for their effects. Timeouts, access tokens, the tickers of workers and time.Now are not affected.
 //
 // All tests of the package share the clock, and it never moves back. So a test that calls Advance must not run in
 // parallel with tests that depend on the time, and all tests should compute their times from [Now].

@@ -1,6 +1,6 @@
 // Package cqrsflowtest runs the whole system inside an application's tests, with Kafka and PostgreSQL embedded
-// ([Main]), or on containers or other real servers ([MainOn]). To test only decisions, use package decider/decidertest,
-// which needs no server.
+// ([Main]), or on containers or other real servers ([MainOn]). Sagas, deadlines and schedules need no server:
+// test them with [InMemory], and single decisions with package decider/decidertest.
 //
 //	var parts = []cqrsflow.Part{cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("closed"))}
 //

@@ -55,7 +55,7 @@ var offIndex = elasticsearch.Index{
 var (
 	hold        sync.Mutex
 	heldReactor = reactor.Spec{Name: "held", BeginAt: consumers.Start, On: []reactor.Handler{
-		reactor.On(func(e *event.Recorded, _ *orderv1.OrderCancelled) (event.StreamID, *orderv1.AnnotateOrder) {
+		reactor.Handle(func(e *event.Recorded, _ *orderv1.OrderCancelled) (event.StreamID, *orderv1.AnnotateOrder) {
 			hold.Lock()
 			defer hold.Unlock()
 			return e.Stream, &orderv1.AnnotateOrder{Text: "cancelled"}
@@ -73,7 +73,7 @@ func TestMain(m *testing.M) {
 		},
 	},
 		cqrsflow.Aggregate(selfShipping, cqrsflow.List("status", "paid_at"),
-			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
+			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{}, cqrsflow.DueTime)),
 		reactor.Part(heldReactor),
 		cqrsflow.Policies(order.Policies),
 		cqrsflow.Policies(limitPolicy),

@@ -32,8 +32,9 @@ import (
 //   - a changed state, view, list, migration or search index without a higher decider.Version, [cqrsflow.ListVersion],
 //     SchemaVersion or Version,
 //   - a version that is lower than before,
-//   - a change after which recorded events or commands would be misread, and
-//   - a renamed aggregate type, reactor, subscriber or outbound topic.
+//   - a change after which recorded events or commands would be misread,
+//   - a renamed aggregate type, reactor, subscriber or outbound topic, and
+//   - a handler of such a consumer that was deleted or moved.
 //
 // After a permitted change, the test fails until you run it with update set to true, which adds the release to the file
 // or creates the file. Commit the file. Even with update, GoldenVersions writes nothing while there are problems.

@@ -55,8 +55,8 @@ type eventHandler struct {
 	aggregates.Entry
 	apply func(state, e any)
 	next  protoreflect.FullName
-	// retired is set by Retire.
-	retired bool
+	// retired is set by Retire, and refusal by Refusal.
+	retired, refusal bool
 }
 
 type variant struct {
@@ -214,6 +214,9 @@ func (d *definition) setMessages() {
 		if d.events[name].retired {
 			typ.Retired = append(typ.Retired, string(name))
 		}
+		if d.currentHandler(name).refusal {
+			typ.Refusals = append(typ.Refusals, string(name))
+		}
 	}
 
 	for _, field := range slices.Sorted(maps.Keys(d.unique)) {
@@ -227,15 +230,39 @@ func (d *definition) setMessages() {
 	}
 }
 
+// currentHandler returns the handler of an event type, or of the type to which it is finally upcast.
+func (d *definition) currentHandler(name protoreflect.FullName) eventHandler {
+	for d.events[name].next != "" {
+		name = d.events[name].next
+	}
+
+	return d.events[name]
+}
+
 // setFuncs sets the functions of d.typ that do not depend on the variant.
 func (d *definition) setFuncs() {
 	typ := &d.typ
-	typ.Funcs.Initial = func() any { return d.state.ProtoReflect().New().Interface() }
+	typ.Funcs.Initial = func() any {
+		state := d.state.ProtoReflect().New().Interface()
+		if len(typ.Refusals) > 0 {
+			aggregates.SetAbsent(state)
+		}
+
+		return state
+	}
 	typ.Funcs.Copy = func(m any) any { return codec.Clone(m.(proto.Message)) }
 	typ.Funcs.Apply = func(state, e any) any {
 		apply := d.events[nameOf(e)].apply
 		if apply == nil {
 			panic(aggregates.Unhandled(e))
+		}
+
+		if len(typ.Refusals) > 0 && aggregates.IsAbsent(state) {
+			if !typ.Creates(string(nameOf(e))) {
+				return state
+			}
+
+			proto.Reset(state.(proto.Message))
 		}
 
 		if !aggregates.IsDeleted(state) { // an imported history can have events after a deletion
@@ -434,6 +461,12 @@ func (d *definition) newDispatcher(name string, handlers []handler) aggregates.V
 		// The erasure of a subject must succeed in all of the subject's streams.
 		if aggregates.IsDeleted(state) && h.Type != personal.ForgetType {
 			return nil, aggregates.RejectDeleted(d.typ.Name, c.Stream)
+		}
+
+		// A refusal can have personal data, so an erasure needs the real version.
+		if aggregates.IsAbsent(state) && h.Type != personal.ForgetType {
+			c.Version = 0
+			state = aggregates.Unmarked(state)
 		}
 
 		events, err := h.decide(CommandInfo(aggregates.HandlerCommandOf(&c)), state, body)

@@ -23,7 +23,8 @@ type CommandInfo struct {
 	Aggregate string
 	// Stream is the ID of the stream that the command was sent to.
 	Stream event.StreamID
-	// Version is the number of events in the stream before this command. It is 0 if the stream does not exist yet.
+	// Version is the number of events in the stream before this command. It is 0 if the stream does not exist yet,
+	// also after a [Refusal].
 	Version event.Version
 	// Time is when the action happened in the real world. It equals RecordedTime unless the sender has set a time. A
 	// reactor's command has the time of the event that caused it, which may be long ago.
@@ -109,7 +110,7 @@ func (a *Aggregate[S]) Decide(c CommandInfo, state S, command proto.Message) (Ev
 // Fold applies events, oldest first, to the empty state and returns the result. It panics if the aggregate is invalid
 // or an event has no handler.
 func (a *Aggregate[S]) Fold(events ...proto.Message) S {
-	initial := aggregates.MustTypeOf(a).Initial().(S)
+	initial := aggregates.Unmarked(aggregates.MustTypeOf(a).Initial()).(S)
 	return a.Evolve(initial, events...)
 }
 

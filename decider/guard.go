@@ -78,7 +78,7 @@ func (g erasureGuard) findMove(stream event.StreamID, inputs []proto.Message) pr
 
 // nextState returns the state after the inputs of findMove, which it does not modify.
 func (g erasureGuard) nextState(inputs []proto.Message) proto.Message {
-	state := g.typ.Initial().(proto.Message)
+	state := g.state.ProtoReflect().New().Interface()
 	proto.Merge(state, inputs[0]) // unlike a clone, this is also valid for a nil state
 	for _, e := range inputs[1:] {
 		g.typ.Update(state, e)

@@ -89,8 +89,8 @@ func Example(json string) CommandOption {
 // and the event, so it may store parts of the event in the state. It cannot fail, because the event has already
 // happened. Raise the [Version] when you change the handler's behavior.
 //
-// Every event type needs Apply or [Ignore]. If a command handler returns an event of another type, the command is
-// rejected as an internal error, and the application logs the type.
+// Every event type needs Apply, [Ignore] or [Refusal]. If a command handler returns an event of another type, the
+// command is rejected as an internal error, and the application logs the type.
 func Apply[S, E proto.Message](f func(state S, e E)) Option {
 	return optionFunc(func(d *definition) {
 		var state S
@@ -121,6 +121,22 @@ func Ignore[E proto.Message]() Option {
 		var e E
 		if d.register("Ignore", "event", e) {
 			d.events[nameOf(e)] = eventHandler{Entry: aggregates.Current(e), apply: func(any, any) {}}
+		}
+	})
+}
+
+// Refusal adds an event type that records why a command was not carried out, so that a reactor can compensate. Like an
+// event of [Ignore], it does not change the state. It also does not create its stream: as long as a stream has only
+// refusals, it is in no list, has no state to read, and does not exist for policies and producer.IfVersion(0). Its
+// handlers get the [CommandInfo] with version 0.
+//
+// The events still have their versions, and are in the history. So the event that creates the stream later has a
+// version above 1. Raise the [Version] when you change an existing event type to or from a refusal.
+func Refusal[E proto.Message]() Option {
+	return optionFunc(func(d *definition) {
+		var e E
+		if d.register("Refusal", "event", e) {
+			d.events[nameOf(e)] = eventHandler{Entry: aggregates.Current(e), apply: func(any, any) {}, refusal: true}
 		}
 	})
 }

@@ -71,6 +71,10 @@ func Transaction[C proto.Message](f func(tx *Tx, command C) error, options ...Co
 				Command: aggregates.Command{Transaction: true},
 				transact: func(tx *aggregates.Tx, command any) error {
 					described := CommandInfo(aggregates.HandlerCommandOf(&tx.Command))
+					if target := tx.Streams[0]; aggregates.IsAbsent(target.State) {
+						described.Version = 0
+					}
+
 					return f(&Tx{CommandInfo: described, engine: tx}, command.(C))
 				},
 			}, options)
@@ -123,7 +127,7 @@ func (a *Aggregate[S]) Do(tx *Tx, id event.StreamID, command proto.Message) (S, 
 }
 
 func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version event.Version) {
-	if stream == nil || aggregates.IsDeleted(stream.State) {
+	if stream == nil || !stream.Exists() || aggregates.IsDeleted(stream.State) {
 		return state.ProtoReflect().New().Interface().(S), 0
 	}
 

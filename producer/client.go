@@ -162,6 +162,8 @@ func WithAllStates() CommandOption {
 // After a failure that a rolling update can cause, the event waits without a limit. To compensate for a refusal, let
 // the aggregate record it as an event.
 //
+// The job of a schedule may continue after a rejection: see schedule.Spec.Run.
+//
 // If a processor of a newer release returns a state with a field that this process does not know, the error wraps
 // [event.ErrOutcomeUnknown], so a subscriber retries its event until the process has been replaced. An HTTP response
 // omits the state in that case.
@@ -225,7 +227,7 @@ func (c *Client[S]) State(outcome event.Outcome) (S, error) {
 		decoded, err = c.typ.Codec.DecodeState(encoded)
 	}
 
-	state, _ := decoded.(S)
+	state, _ := aggregates.Unmarked(decoded).(S)
 	return state, wire.OneCategory(err)
 }
 
@@ -308,6 +310,13 @@ func (c *Client[S]) send(
 	result, last, err = c.exchange(ctx, cmd, body, events, options)
 	if result.Kind == event.Accepted && !result.Replayed {
 		caused.Decided()
+	}
+	if caused.IsJob() && result.Code == wire.CodeCommandIDReused {
+		// A job computes its commands from current states, which its earlier call for the period has changed.
+		result.Kind, result.Code = event.Accepted, ""
+		result.Message = wire.UncomparedMessage
+		result.Replayed, result.Uncompared = true, true
+		return result, last, nil
 	}
 	if err == nil {
 		return result, last, nil

@@ -33,7 +33,7 @@ func errorForSubscriber(caused *causation.Call, kind event.Kind, err error) erro
 		return caused.Refuse(err)
 	case !isRejection && errors.Is(err, event.ErrInvalid):
 		return causation.Final(err)
-	case !isRejection:
+	case !isRejection, caused.IsJob(): // One stream must not keep a job from all others.
 		return err
 	}
 

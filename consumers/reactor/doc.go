@@ -1,5 +1,5 @@
 // Package reactor defines reactors, also known as process managers or sagas: pure functions that turn events into
-// commands. A [Spec] has one function for each event type ([On]). Pass the Spec to [Part].
+// commands. A [Spec] has one function for each event type ([Handle]). Pass the Spec to [Part].
 //
 // The commands are produced in the Kafka transaction that commits the reactor's offset, and their IDs are derived from
 // the event, so each command is executed exactly once. If the function panics, the event goes to the dead-letter queue

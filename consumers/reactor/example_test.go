@@ -14,7 +14,7 @@ import (
 // to an application.
 func ExampleOn() {
 	purchases := reactor.Spec{Name: "purchases", BeginAt: consumers.Start, On: []reactor.Handler{
-		reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
+		reactor.Handle(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 			return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{Order: string(e.Stream)}
 		}),
 	}}

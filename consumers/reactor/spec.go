@@ -45,7 +45,7 @@ func Part(spec Spec) (p part.Part) {
 	return p
 }
 
-// Handler turns events of one type into commands. Create it with [On] or [OnEach].
+// Handler turns events of one type into commands. Create it with [Handle] or [OnEach].
 type Handler struct {
 	// Event and Command are the types of the event and of the command, such as "ticket.v1.Opened".
 	Event, Command string
@@ -54,32 +54,32 @@ type Handler struct {
 
 type reaction = hidden.Value[func(*event.Recorded) iter.Seq2[event.StreamID, proto.Message]]
 
-// On returns a Handler that sends a command of type C for every event with a body of type E. E must be the current type
-// of the event, because old types are upcast.
+// Handle returns a Handler that sends a command of type C for every event with a body of type E. E must be the current
+// type of the event, because old types are upcast.
 //
-// The function react returns a stream ID and the command to send to that stream. If the stream ID is empty, nothing is
+// The function react returns a stream ID and the command to send to that stream. If the command is nil, nothing is
 // sent. The command's type determines the aggregate type. The function must be pure, because it may be called more than
-// once for the same event. If the function panics or takes more than 5 s, the event and the later events of its stream
-// are dead-lettered.
+// once for the same event. If the function panics, takes more than 5 s, or returns a command with an empty or invalid
+// stream ID, the event and the later events of its stream are dead-lettered.
 //
 // The command may be a transaction. It is sent in the event's tenant, and has the event's Time. The reactor does not
 // wait for the outcome. A rejected command becomes a dead job, which an operator retries or drops. To compensate
-// without an operator, let the receiving aggregate record its refusal as an event instead.
-func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamID, C)) Handler {
+// without an operator, let the receiving aggregate record a decider.Refusal instead.
+func Handle[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamID, C)) Handler {
 	if react == nil {
 		return OnEach[E, C](nil)
 	}
 
 	return OnEach(func(e *event.Recorded, body E) iter.Seq2[event.StreamID, C] {
 		return func(yield func(event.StreamID, C) bool) {
-			if stream, command := react(e, body); stream != "" {
+			if stream, command := react(e, body); command.ProtoReflect().IsValid() {
 				yield(stream, command)
 			}
 		}
 	})
 }
 
-// OnEach is like [On], but for an event that causes several commands, such as one for each line of an order. The
+// OnEach is like [Handle], but for an event that causes several commands, such as one for each line of an order. The
 // IDs of several commands to one stream depend on their order.
 //
 // Each command is decided separately, so some can be accepted while others are rejected. The commands of one handler

@@ -42,6 +42,14 @@ func recordedEventTypes(types []*aggregates.Type, eventTypes []string) (byLog ma
 	return byLog, ""
 }
 
+// Selector returns a function that reports whether a consumer gets an event. wants contains its event types by log, and
+// its filter may be nil.
+func Selector(wants map[string][]string, filter func(*event.Envelope) bool) func(*event.Envelope) bool {
+	return func(e *event.Envelope) bool {
+		return slices.Contains(wants[e.Address().Log()], e.Type) && (filter == nil || filter(e))
+	}
+}
+
 // sourcesOf returns the aggregate types from which a consumer of eventTypes receives the event type with that name.
 func sourcesOf(types []*aggregates.Type, eventTypes []string, name string) []*aggregates.Type {
 	if isBuiltInEvent(name) {

@@ -11,6 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/inmemory"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
@@ -41,7 +43,7 @@ func ResolveReactor(spec reactor.Spec, types, logs []*aggregates.Type) (Reactor,
 
 	for _, handler := range resolved.On {
 		if hidden.Get(handler) == nil {
-			return Reactor{}, configErrorf("the reactor %s has no function for %s: pass one to reactor.On",
+			return Reactor{}, configErrorf("the reactor %s has no function for %s: pass one to reactor.Handle",
 				resolved.Name, handler.Event)
 		}
 
@@ -118,6 +120,38 @@ func (r Reactor) TargetLogs() (logs []string) {
 
 	slices.Sort(logs)
 	return slices.Compact(logs)
+}
+
+// Steps returns "EVENT:COMMAND" for each handler, once for each recorded event type that it receives. So a step stays
+// when a release upcasts its event.
+func (r Reactor) Steps(types []*aggregates.Type) (steps []string) {
+	for _, handler := range r.On {
+		var recorded []string
+		for _, source := range withEvent(types, handler.Event) {
+			recorded = slices.Concat(recorded, recordedAs(source, handler.Event), recordedAs(source, ""))
+		}
+
+		for _, eventType := range slices.Compact(slices.Sorted(slices.Values(recorded))) {
+			steps = append(steps, eventType+":"+handler.Command)
+		}
+	}
+
+	return steps
+}
+
+// InMemory returns the reactor for a runtime in memory. It must not be an outbound topic.
+func (r Reactor) InMemory() inmemory.Reactor {
+	react := func(e *event.Recorded) (reactions []inmemory.Reaction) {
+		for _, caused := range r.React(e) {
+			target := r.Targets[codec.Name(caused.Body)]
+			reactions = append(reactions, inmemory.Reaction{To: target, Stream: caused.Stream, Body: caused.Body})
+		}
+
+		return reactions
+	}
+	return inmemory.Reactor{
+		Name: r.Name, MaxReactions: r.MaxReactions, Wants: Selector(r.Wants, r.Filter), React: react,
+	}
 }
 
 // Effects describes the reactor for backups, restores and erasures.

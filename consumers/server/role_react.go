@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/admin"
-	"github.com/cqrsflow/cqrsflow/consumers/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -81,7 +80,7 @@ func ReactionIDs(all []Reactor, deadlines []Deadline, e *event.Envelope) (ids []
 		}
 
 		for commandType := range r.Targets {
-			firstID := reactors.CommandID(r.Name, e, commandType)
+			firstID := causation.ReactionID(r.Name, e, commandType)
 			for n := range maxTracedCommands {
 				ids = append(ids, causation.IndexedID(firstID, n))
 			}
@@ -90,7 +89,7 @@ func ReactionIDs(all []Reactor, deadlines []Deadline, e *event.Envelope) (ids []
 
 	for _, d := range deadlines {
 		if d.List.Type.Name == e.Aggregate {
-			ids = append(ids, deadline.CommandID(d.Name(), e, 0))
+			ids = append(ids, causation.DeadlineID(d.Name(), e, 0))
 		}
 	}
 

@@ -69,5 +69,5 @@ func fold(typ *aggregates.Type, events []proto.Message) (proto.Message, error) {
 		state = typ.Update(state, current)
 	}
 
-	return state.(proto.Message), nil
+	return aggregates.Unmarked(state).(proto.Message), nil
 }

@@ -31,6 +31,7 @@ package decidertest
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -128,7 +129,11 @@ func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	s.t.Helper()
 	typ := aggregates.MustTypeOf(s.aggregate)
 	command.Aggregate = typ.Name
-	command.Version = event.Version(len(s.events))
+	command.Version = 0
+	if slices.ContainsFunc(s.events, func(e proto.Message) bool { return typ.Creates(codec.Name(e)) }) {
+		command.Version = event.Version(len(s.events))
+	}
+
 	if violations := codec.Validate(command.Body); len(violations) > 0 {
 		return nil, event.Reject("invalid_command", "it violates the rules of its schema: %+v", violations)
 	}

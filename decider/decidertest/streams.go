@@ -1,6 +1,7 @@
 package decidertest
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/inmemory"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
@@ -47,8 +49,7 @@ func erasedType(t TB, aggregate Aggregate) *aggregates.Type {
 //		ThenRejected("course_full")
 type Streams struct {
 	t      TB
-	types  []*aggregates.Type
-	states map[event.Address]aggregates.Snapshot
+	states *inmemory.Streams
 	// histories contains the events of each stream.
 	histories map[event.Address][]proto.Message
 }
@@ -57,47 +58,31 @@ type Streams struct {
 // transactions. NewStreams fails the test if an aggregate is invalid.
 func NewStreams(t TB, all ...Aggregate) *Streams {
 	t.Helper()
-	s := &Streams{t: t}
+	var types []*aggregates.Type
 	for _, a := range all {
 		typ := erasedType(t, a)
 		checkUpcasters(t, typ)
-		for _, other := range s.types {
-			if other.Log() == typ.Log() && other.Keyed != typ.Keyed {
-				t.Fatalf("%v", aggregates.MixedBoundaryError(other, typ))
-			}
-		}
-
-		s.types = append(s.types, typ)
+		types = append(types, typ)
 	}
 
-	return s
-}
-
-func (s *Streams) typeByName(name string) *aggregates.Type {
-	if i := slices.IndexFunc(s.types, func(t *aggregates.Type) bool { return t.Name == name }); i >= 0 {
-		return s.types[i]
+	logs, err := aggregates.PartialLogs(types)
+	if err != nil {
+		t.Fatalf("%v", err)
 	}
 
-	return nil
+	return &Streams{t: t, states: inmemory.NewStreams(logs), histories: map[event.Address][]proto.Message{}}
 }
 
 // typeOf returns the type with the same name that was passed to NewStreams. That type may have more options than a.
 func (s *Streams) typeOf(a Aggregate) *aggregates.Type {
 	s.t.Helper()
-	t := erasedType(s.t, a)
-	if s.typeByName(t.Name) == nil {
-		s.t.Fatalf("the aggregate %s was not passed to NewStreams", t.Name)
+	name := erasedType(s.t, a).Name
+	typ := s.states.Type(name)
+	if typ == nil {
+		s.t.Fatalf("the aggregate %s was not passed to NewStreams", name)
 	}
 
-	return s.typeByName(t.Name)
-}
-
-func (s *Streams) load(t *aggregates.Type, id event.StreamID) aggregates.Snapshot {
-	if state, ok := s.states[t.At("", id)]; ok {
-		return state
-	}
-
-	return t.EmptySnapshot()
+	return typ
 }
 
 // Given returns a scenario with additional past events in one stream, oldest first.
@@ -108,18 +93,11 @@ func (s *Streams) Given(a Aggregate, id event.StreamID, events ...proto.Message)
 
 func (s *Streams) withEvents(all []Events) *Streams {
 	s.t.Helper()
-	next := &Streams{
-		t:         s.t,
-		types:     s.types,
-		states:    map[event.Address]aggregates.Snapshot{},
-		histories: map[event.Address][]proto.Message{},
-	}
-	maps.Copy(next.states, s.states)
-	maps.Copy(next.histories, s.histories)
+	next := &Streams{t: s.t, states: s.states.Clone(), histories: maps.Clone(s.histories)}
 	for _, in := range all {
 		t := s.typeOf(in.aggregate)
-		state := next.load(t, in.id)
 		address := t.At("", in.id)
+		state := next.states.Load(address)
 		for _, e := range in.events {
 			current, err := upcast(t, e)
 			if err != nil {
@@ -132,7 +110,7 @@ func (s *Streams) withEvents(all []Events) *Streams {
 			checkErasure(s.t, t, in.id, next.histories[address])
 		}
 
-		next.states[address] = state
+		next.states.Store(address, state)
 	}
 
 	return next
@@ -141,7 +119,7 @@ func (s *Streams) withEvents(all []Events) *Streams {
 // StateOf returns the state of a stream in a scenario.
 func StateOf[S proto.Message](s *Streams, a *decider.Aggregate[S], id event.StreamID) S {
 	s.t.Helper()
-	return s.load(s.typeOf(a), id).State.(S)
+	return aggregates.Unmarked(s.states.Load(s.typeOf(a).At("", id)).State).(S)
 }
 
 // Events are consecutive events of one stream. Create them with [In].
@@ -171,13 +149,11 @@ func (s *Streams) When(a Aggregate, id event.StreamID, body proto.Message) *Outc
 func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	s.t.Helper()
 	t := s.typeOf(a)
-	c.Aggregate = t.Name
-	c.Version = s.load(t, c.Stream).Version
 	handler := "the handler of " + codec.Name(c.Body)
 	before := proto.Clone(c.Body)
 	states := s.cloneStates()
-	first, tx := s.decide(t, c)
-	again, _ := s.decide(t, c)
+	decision := s.decide(t, c)
+	first, again := s.outcomeOf(decision), s.outcomeOf(s.decide(t, c))
 	requireEqual(s.t, handler+" changed the command (-before +after)", before, c.Body)
 	requireEqual(s.t, handler+" changed a state (-before +after)", states, s.cloneStates())
 	requireEqual(s.t, handler+" is not pure: the second call had other events (-first +second)",
@@ -186,17 +162,21 @@ func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 		s.t.Fatalf("%s is not pure: it returned first %v, then %v", handler, first.err, again.err)
 	}
 
-	checkCopies(s.t, c.Body, changesOf(tx), first.err)
-	checkDecisionAfterErasures(s.t, c.Body, erasuresIn(tx), func(forgotten *decider.Forgotten) businessResult {
-		erasedTx, err := s.erased(forgotten).run(t, c)
-		return businessResultOf(changesOf(erasedTx), err)
+	checkCopies(s.t, c.Body, changesOf(decision), first.err)
+	checkDecisionAfterErasures(s.t, c.Body, erasuresIn(decision), func(forgotten *decider.Forgotten) businessResult {
+		erased := s.erased(forgotten).decide(t, c)
+		if rejection, ok := errors.AsType[*event.Rejection](erased.Err); ok && rejection.Code == wire.CodeNotUnique {
+			erased.Err = nil // An erasure may free a unique value.
+		}
+
+		return businessResultOf(changesOf(erased), erased.Err)
 	})
 	return first
 }
 
-// erasuresIn returns the erasures that can change the streams that a transaction has used.
-func erasuresIn(tx *aggregates.Tx) (erasures []*decider.Forgotten) {
-	for _, stream := range tx.Streams {
+// erasuresIn returns the erasures that can change the streams that a decision has used.
+func erasuresIn(decision inmemory.Decision) (erasures []*decider.Forgotten) {
+	for _, stream := range decision.Streams {
 		if stream.Type.Personal {
 			erasures = append(erasures, erasuresOf(stream.ID, []proto.Message{stream.Before.State.(proto.Message)})...)
 		}
@@ -211,10 +191,10 @@ func (s *Streams) erased(forgotten *decider.Forgotten) *Streams {
 		return s
 	}
 
-	next := &Streams{t: s.t, types: s.types, states: map[event.Address]aggregates.Snapshot{}}
-	for address, snapshot := range s.states {
+	next := &Streams{t: s.t, states: s.states.Clone()}
+	for address, snapshot := range s.states.All() {
 		snapshot.State = cleared(snapshot.State.(proto.Message), personal.ForStream(forgotten, address.Stream))
-		next.states[address] = snapshot
+		next.states.Store(address, snapshot)
 	}
 
 	return next
@@ -229,24 +209,37 @@ func (s *Streams) Do(a Aggregate, id event.StreamID, body proto.Message) *Stream
 
 func (s *Streams) cloneStates() map[string]proto.Message {
 	out := map[string]proto.Message{}
-	for at, state := range s.states {
+	for at, state := range s.states.All() {
 		out[at.String()] = proto.Clone(state.State.(proto.Message))
 	}
 
 	return out
 }
 
-// decide runs a command, and checks the unique constraints.
-func (s *Streams) decide(typ *aggregates.Type, c Command) (*Outcome, *aggregates.Tx) {
+// decide decides a command, without changing the scenario.
+func (s *Streams) decide(typ *aggregates.Type, c Command) inmemory.Decision {
 	s.t.Helper()
-	tx, err := s.run(typ, c)
-	outcome := &Outcome{streams: s, err: err}
-	if outcome.err != nil {
-		return outcome, tx
+	command := aggregates.HandlerCommand(c.CommandInfo).Command()
+	command.Type = codec.Name(c.Body)
+	command.Aggregate = typ.Name
+	command.Boundary = typ.Boundary
+	if _, isKnown := typ.CommandOf(command.Type); !isKnown {
+		s.t.Fatalf("%s has no command %s; a transaction is a command of the result of With, which NewStreams must get",
+			typ.Name, command.Type)
 	}
 
-	for _, e := range tx.Events {
-		// In would complete a deletion for the second time: the transaction has its events as they are recorded.
+	return s.states.Decide(&command, c.Body, c.RecordedTime)
+}
+
+func (s *Streams) outcomeOf(decision inmemory.Decision) *Outcome {
+	s.t.Helper()
+	outcome := &Outcome{streams: s, err: decision.Err}
+	if decision.Err != nil {
+		return outcome
+	}
+
+	for _, e := range decision.Events {
+		// In would complete a deletion for the second time: the decision has its events as they are recorded.
 		outcome.events = append(outcome.events, Events{
 			aggregate: newBuiltAggregate(e.Stream.Type),
 			id:        e.Stream.ID,
@@ -254,58 +247,16 @@ func (s *Streams) decide(typ *aggregates.Type, c Command) (*Outcome, *aggregates
 		})
 	}
 
-	outcome.err = s.withEvents(outcome.events).checkUnique(tx.Streams)
-	if outcome.err != nil {
-		outcome.events = nil
-	}
-
-	return outcome, tx
+	s.withEvents(outcome.events) // checks the erasure of the new events
+	return outcome
 }
 
-// run calls the handlers of a command. The transaction contains the streams that they have used, and the new events.
-func (s *Streams) run(typ *aggregates.Type, c Command) (tx *aggregates.Tx, err error) {
-	s.t.Helper()
-	command := aggregates.HandlerCommand(c.CommandInfo).Command()
-	command.Type = codec.Name(c.Body)
-	command.Boundary = typ.Boundary
-	tx = &aggregates.Tx{
-		Command: command,
-		Member: func(name string) *aggregates.Type {
-			if member := s.typeByName(name); member != nil && member.Log() == typ.Log() {
-				return member
-			}
-
-			return nil
-		},
-		Load: func(typ *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
-			return s.load(typ, id), nil
-		},
-	}
-	switch kind, known := typ.CommandOf(command.Type); {
-	case !known:
-		s.t.Fatalf(
-			"%s has no command %s; a transaction is a command of the result of With, which NewStreams must get",
-			typ.Name, command.Type)
-	case kind.Step:
-		err = event.Reject("step_only", "%s is only a step of transactions", command.Type)
-	case len(codec.Validate(c.Body)) > 0:
-		err = event.Reject(wire.CodeInvalid, "it violates the rules of its schema: %+v",
-			codec.Validate(c.Body))
-	case kind.Transaction:
-		err = tx.Run(c.Body)
-	default:
-		_, err = tx.Do(typ.Name, c.Stream, c.Body)
-	}
-
-	return tx, err
-}
-
-// changesOf returns the streams that a transaction has used.
-func changesOf(tx *aggregates.Tx) []streamChange {
+// changesOf returns the streams that a decision has used.
+func changesOf(decision inmemory.Decision) []streamChange {
 	var changes []streamChange
-	for _, stream := range tx.Streams {
+	for _, stream := range decision.Streams {
 		change := streamChange{typ: stream.Type, id: stream.ID, before: stream.Before.State.(proto.Message)}
-		for _, e := range tx.Events {
+		for _, e := range decision.Events {
 			if e.Stream == stream {
 				change.events = append(change.events, e.Body.(proto.Message))
 			}
@@ -329,33 +280,6 @@ func newBuiltAggregate(typ *aggregates.Type) builtAggregate {
 
 func (b builtAggregate) Name() string { return b.name }
 func (b builtAggregate) Err() error   { return nil }
-
-// checkUnique returns a rejection if a changed stream has gained a unique value that another stream also has.
-func (s *Streams) checkUnique(changed []*aggregates.TxStream) error {
-	for _, stream := range changed {
-		claimedBefore := stream.Type.Claims(stream.Before.State)
-		for claim := range stream.Type.Claims(stream.State) {
-			if !claimedBefore[claim] && s.isClaimedByOther(stream, claim) {
-				return event.Reject(wire.CodeNotUnique,
-					"a unique field of %s/%s has the value of another stream", stream.Type.Name, stream.ID)
-			}
-		}
-	}
-
-	return nil
-}
-
-func (s *Streams) isClaimedByOther(stream *aggregates.TxStream, claim aggregates.Claim) bool {
-	for address, other := range s.states {
-		isOtherOfSameType := address.Aggregate == stream.Type.Name && address.Stream != stream.ID
-		hasSameKey := stream.Type.PartitionKey(address.Stream) == stream.Type.PartitionKey(stream.ID)
-		if isOtherOfSameType && hasSameKey && stream.Type.Claims(other.State)[claim] {
-			return true
-		}
-	}
-
-	return false
-}
 
 // flatEvent is an event with the name of its stream, for use in diffs.
 type flatEvent struct {

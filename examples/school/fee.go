@@ -5,35 +5,24 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 // monthlyFee is the price of a wallet for one month, in cents.
 const monthlyFee = 100
 
-// MonthlyFees returns the worker that charges every wallet of every organisation once in each month.
+// MonthlyFees returns the schedule that charges every wallet of every organisation at the start of each month.
 func MonthlyFees() cqrsflow.Part {
-	return cqrsflow.Worker("fees", func(ctx context.Context, app *cqrsflow.App) error {
-		ticker := time.NewTicker(time.Hour)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return nil
-			case now := <-ticker.C:
-				if err := ChargeFees(ctx, app, now.UTC().Format("2006-01")); err != nil {
-					return err
-				}
-			}
-		}
-	})
+	run := func(ctx context.Context, app *cqrsflow.App, period time.Time) error {
+		return ChargeFees(ctx, app, period.Format("2006-01"))
+	}
+	return schedule.Part(schedule.Spec{Name: "fees", Cron: "@monthly", Zone: "UTC", Run: run})
 }
 
-// ChargeFees charges the wallets that have not paid for a month, such as "2026-03". Several processes may call it at
-// the same time, and any number of times, because the month is the idempotency key.
+// ChargeFees charges the wallets that have not paid for a month, such as "2026-03".
 func ChargeFees(ctx context.Context, app *cqrsflow.App, month string) error {
 	client, err := cqrsflow.Client(app, Wallets)
 	if err != nil {
@@ -47,7 +36,6 @@ func ChargeFees(ctx context.Context, app *cqrsflow.App, month string) error {
 	}
 
 	command := &schoolv1.ChargeFee{Month: month}
-	key := producer.WithIdempotencyKey("fee-" + month)
 	for _, organisation := range organisations {
 		ctx := principal.WithTenant(ctx, organisation)
 		for wallet, err := range reader.List(ctx) {
@@ -59,7 +47,7 @@ func ChargeFees(ctx context.Context, app *cqrsflow.App, month string) error {
 				continue
 			}
 
-			if _, err := client.Do(ctx, wallet.ID, command, key); err != nil {
+			if _, err := client.Do(ctx, wallet.ID, command); err != nil {
 				return err
 			}
 		}

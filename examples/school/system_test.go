@@ -47,10 +47,10 @@ func TestMain(m *testing.M) {
 	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: login}, append(school.Parts(), console.Part(), accounts.Part(),
 		school.CardWebhook(cardSecret), school.MonthlyFees(),
 		cqrsflow.Aggregate(orders, cqrsflow.List("customer", "paid_at"),
-			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
+			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{}, cqrsflow.DueTime)),
 		cqrsflow.Aggregate(customer.Aggregate.With(decider.Shared()), cqrsflow.List()),
 		reactor.Part(reactor.Spec{Name: "welcome", BeginAt: consumers.Start, On: []reactor.Handler{
-			reactor.On(func(e *event.Recorded, body *schoolv1.StudentRegistered) (event.StreamID, *schoolv1.Enrol) {
+			reactor.Handle(func(e *event.Recorded, body *schoolv1.StudentRegistered) (event.StreamID, *schoolv1.Enrol) {
 				if !strings.HasPrefix(body.Name, "new") {
 					return "", nil
 				}

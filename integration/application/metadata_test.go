@@ -33,7 +33,7 @@ func TestMetadata(t *testing.T) {
 	t.Parallel()
 	testmode.RequireServers(t)
 
-	noteChannel := reactor.On(func(e *event.Recorded, _ *freightv1.Booked) (event.StreamID, *freightv1.Note) {
+	noteChannel := reactor.Handle(func(e *event.Recorded, _ *freightv1.Booked) (event.StreamID, *freightv1.Note) {
 		return "ledger", &freightv1.Note{Text: e.Metadata["channel"]}
 	})
 	subscribed := make(chan event.Metadata, 1)

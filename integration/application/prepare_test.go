@@ -507,7 +507,7 @@ func TestMistakesWithPrepareFailTheStart(t *testing.T) {
 	complete := func(more ...cqrsflow.Part) []cqrsflow.Part {
 		return append(freight.Parts(fillNothing[*freightv1.Book]), more...)
 	}
-	bookOnNote := reactor.On(func(e *event.Recorded, _ *freightv1.Noted) (event.StreamID, *freightv1.Book) {
+	bookOnNote := reactor.Handle(func(e *event.Recorded, _ *freightv1.Noted) (event.StreamID, *freightv1.Book) {
 		return e.Stream, &freightv1.Book{PriceCents: 1}
 	})
 	withPricedExample := freight.Aggregate.With(decider.Handle(
@@ -517,7 +517,7 @@ func TestMistakesWithPrepareFailTheStart(t *testing.T) {
 		decider.Example(`{"feeCents": 1}`)))
 	withPricedDeadline := complete()
 	withPricedDeadline[0] = cqrsflow.Aggregate(freight.Aggregate, cqrsflow.List("due"),
-		cqrsflow.Deadline("due", &freightv1.Charge{FeeCents: 1}))
+		cqrsflow.Deadline("due", &freightv1.Charge{FeeCents: 1}, cqrsflow.DueTime))
 
 	for want, parts := range map[string][]cqrsflow.Part{
 		"Book.price_cents, but nothing fills it in": {cqrsflow.Aggregate(freight.Aggregate)},

@@ -43,7 +43,6 @@ var pagesByModule = map[string][]string{
 // howto_test.go check them, so readBlocks leaves them out.
 var depotSections = map[string][]string{
 	"guides/embedding.md":        {"migrate-from-a-table-of-events"},
-	"guides/sagas.md":            {"recurring-jobs"},
 	"guides/schema-evolution.md": {"correct-wrong-events", "split-an-event-type", "split-an-aggregate"},
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
@@ -93,6 +94,20 @@ func TestTheCheckOfRepetitionsCanFail(t *testing.T) {
 func creditAt(recorded time.Time, principal string) message {
 	headers := map[string]string{"ce_recordedtime": recorded.Format(time.RFC3339Nano), "cqrs-auth": principal}
 	return message{account("north", "a0"), &bankv1.Credited{Ref: "r"}, validate.Record{Headers: headers}}
+}
+
+func TestTheCheckOfDueTimesCanFail(t *testing.T) {
+	due := time.Now()
+	closedAt := func(effective time.Time) []message {
+		headers := map[string]string{"ce_time": effective.Format(time.RFC3339Nano)}
+		return []message{
+			{body: &bankv1.Ordered{ClosesAt: timestamppb.New(due)}},
+			{body: &bankv1.Closed{}, record: validate.Record{Headers: headers}},
+		}
+	}
+
+	assertVerdict(t, "", checkDueTimes(closedAt(due)))
+	assertVerdict(t, "has closed as of", checkDueTimes(closedAt(due.Add(time.Millisecond))))
 }
 
 func TestTheCheckOfWaiversCanFail(t *testing.T) {

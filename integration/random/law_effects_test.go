@@ -183,6 +183,24 @@ func effectsOfCalls(f facts) (effects []effect) {
 	return effects
 }
 
+// checkDueTimes requires that a payout closes at the effective time of its deadline, however late that has fired.
+func checkDueTimes(events []message) error {
+	due := map[stream]time.Time{}
+	for _, e := range events {
+		switch body := e.body.(type) {
+		case *bankv1.Ordered:
+			due[e.stream] = body.ClosesAt.AsTime()
+		case *bankv1.Closed:
+			effective, err := time.Parse(time.RFC3339, e.record.Headers["ce_time"])
+			if err != nil || effective.Sub(due[e.stream]).Abs() >= time.Microsecond {
+				return lawEffects.violated("%v has closed as of %v, want %v", e.stream, effective, due[e.stream])
+			}
+		}
+	}
+
+	return nil
+}
+
 // effectsOfEvents states the rules of the program's transaction, reactor, subscriber and deadline a second time.
 func effectsOfEvents(log eventLog, now time.Time) (effects []effect) {
 	for source, events := range log {
@@ -211,7 +229,7 @@ func effectsOfEvents(log eventLog, now time.Time) (effects []effect) {
 					effects = append(effects, payment(line.Account, line.Ref, line.Amount))
 				}
 
-				if e.ClosesAt.AsTime().Sub(now) < distantClosing/2 {
+				if e.ClosesAt.AsTime().Sub(now) < imminentClosing {
 					closed := &bankv1.Closed{Ref: e.Ref, Account: e.Account}
 					effects = append(effects, effect{stream: source, event: closed, required: true})
 				}

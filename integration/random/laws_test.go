@@ -102,6 +102,7 @@ func (r *run) checkResults(ended time.Time) error {
 	return errors.Join(
 		checkEffects(f, log, rejected, period{r.began, ended}, time.Now()),
 		checkRepetitions(events),
+		checkDueTimes(events),
 		checkWaivers(f, events),
 		checkVariants(events, r.mayVariantHaveFailed(f)),
 		checkOutbound(log, published, f.performedAny("restore", "seek"), f.skips[bank.Outbound]),

@@ -188,6 +188,7 @@ func (r *run) perform(a action, s step) {
 // anew whenever an erasure ends, because the delayed erasures take turns, but the wait is at most doubled.
 func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 	ended := time.Now()
+	logged := ended
 	for {
 		current := r.readStatus()
 		r.operate(current)
@@ -206,6 +207,9 @@ func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 			return err
 		case time.Since(later(ended, r.journal.read().erasureEndedAt)) > timeout, time.Since(ended) > 2*timeout:
 			return fmt.Errorf("%v after the last fault: %w", time.Since(ended).Round(time.Second), err)
+		case time.Since(logged) > time.Minute:
+			logged = time.Now()
+			r.logf("still waiting: %.500v", err)
 		}
 
 		r.pause(time.Second)

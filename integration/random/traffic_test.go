@@ -131,8 +131,12 @@ func (r *run) startCustomers(s step) (stop func()) {
 	}
 }
 
-// distantClosing is the lifetime of the payouts that stay open. Only a wrong clock reaches it.
-const distantClosing = 45 * time.Minute
+const (
+	// distantClosing is the lifetime of the payouts that stay open. Only a wrong clock or a soak reaches it.
+	distantClosing = 45 * time.Minute
+	// imminentClosing exceeds the lifetime of the other payouts. The laws wait for a payout that closes that soon.
+	imminentClosing = 30 * time.Second
+)
 
 // order orders a payout with a line for each account. Half of the payouts close within seconds.
 func (r *run) order(s step) {

@@ -98,7 +98,7 @@ func TestDeadLetteredCommandIsRestoredForANewRelease(t *testing.T) {
 		return "b", &schoolv1.Credit{Amount: transfer.Amount}
 	}
 	changedReactor := reactor.Part(reactor.Spec{
-		Name: "credits", BeginAt: consumers.Start, On: []reactor.Handler{reactor.On(payAnother)},
+		Name: "credits", BeginAt: consumers.Start, On: []reactor.Handler{reactor.Handle(payAnother)},
 	})
 	changed := newFixture(t, 1, []cqrsflow.Part{saga.Parts(false)[0], changedReactor})
 	changed.restore(Options{Path: dir})

@@ -78,7 +78,7 @@ func (r reactorRedo) check(ctx context.Context, events []*event.Envelope) (map[*
 
 func (r reactorRedo) hasCaused(e *event.Envelope, outcome *wire.Outcome) bool {
 	firstID, _ := causation.SplitID(outcome.CommandID)
-	return firstID == reactors.CommandID(r.Name(), e, outcome.Command)
+	return firstID == causation.ReactionID(r.Name(), e, outcome.Command)
 }
 
 func (reactorRedo) notes() []string {

@@ -168,7 +168,7 @@ func (a *Admin) causedBy(
 		visit := func(rec *kgo.Record) error {
 			if record.ParseEvent(rec, log, &names, &envelope) == nil {
 				for commandType := range commandTypes {
-					delete(withoutCause, reactors.CommandID(reactor, &envelope, commandType))
+					delete(withoutCause, causation.ReactionID(reactor, &envelope, commandType))
 				}
 			}
 

@@ -8,9 +8,7 @@
 // The clocks of the process and of PostgreSQL must agree that a row is due, so one wrong clock can delay work, but
 // cannot start it early.
 //
-// Commands with a future time would have to be found again when a deadline moves. Work that recurs at fixed times is
-// left to the application: a scheduler would need leases, calendars, backups and subcommands, although idempotency keys
-// already make a repeated job harmless.
+// Commands with a future time would have to be found again when a deadline moves.
 package deadline
 
 import (
@@ -23,30 +21,25 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
-// Deadline sends a command to each stream of a list when the time in a field of its state has come.
+// Deadline is a deadline with the list in which its streams are found.
 type Deadline struct {
-	// List contains the streams.
+	aggregates.Deadline
 	List *listing.List
 	// Field contains the due time. It is one of List.Deadlines.
 	Field listing.Field
-	// Command is sent to each stream that is due.
-	Command proto.Message
 }
-
-// Name identifies the deadline, such as "booking.payUntil". The commands' IDs are derived from it.
-func (d Deadline) Name() string { return d.List.Type.Name + "." + d.Field.Name }
 
 // Scheduler sends the commands of one deadline. Several processes may run a Scheduler at the same time, because they
 // all derive the same ID for a command.
@@ -238,38 +231,14 @@ func (s *Scheduler) reportStuck(streams []string) {
 func (s *Scheduler) send(
 	ctx context.Context, row readstore.DueStream, attempt int, body []byte,
 ) (wire.Outcome, error) {
-	deadline := s.Deadline
-	// The stream's latest event counts as the cause of the command, so all processes derive the same command ID.
-	latest := event.Envelope{
-		Tenant:    row.Tenant,
-		Boundary:  deadline.List.Type.Boundary,
-		Aggregate: deadline.List.Type.Name,
-		Stream:    event.StreamID(row.ID),
-		Version:   row.Version,
-	}
-	command := wire.Command{
-		ID:          CommandID(deadline.Name(), &latest, attempt),
-		Type:        codec.Name(deadline.Command),
-		CausationID: latest.ID(),
-		Deadline:    deadline.Field.Name,
-	}
-	command.SendTo(latest.Address(), deadline.List.Type.Keyed)
+	stream := s.Deadline.Type.At(row.Tenant, event.StreamID(row.ID))
+	command := causation.DeadlineCommand(s.Deadline.Deadline, stream, row.Version, row.Due, attempt)
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	outcome, err := s.Do(ctx, command, latest.Aggregate, codec.ContentTypeProtobuf, body)
+	outcome, err := s.Do(ctx, command, stream.Aggregate, codec.ContentTypeProtobuf, body)
 	if err != nil {
-		return outcome, fmt.Errorf("send %s to %s: %w", command.Type, latest.Address(), err)
+		return outcome, fmt.Errorf("send %s to %s: %w", command.Type, stream, err)
 	}
 
 	return outcome, nil
-}
-
-// idNamespace is the UUID namespace of the commands' IDs (RFC 9562, section 5.5).
-var idNamespace = uuid.MustParse("6f1c1c1e-6a57-5d0b-9b1e-2f7a0a3f4c55")
-
-// CommandID returns the ID of an attempt at a deadline, after the latest event of its stream. The ID need not be
-// permanent, because the processor refuses the command once its events have changed the deadline.
-func CommandID(deadline string, latest *event.Envelope, attempt int) string {
-	name := fmt.Appendf(nil, "%s\x00%s\x00%d", deadline, latest.Address().Origin(latest.Version), attempt)
-	return uuid.NewSHA1(idNamespace, name).String()
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -73,10 +74,12 @@ func keeper(t *testing.T, w *world) *Scheduler {
 	}
 
 	return &Scheduler{
-		Deadline: Deadline{List: l, Field: l.Deadlines[0], Command: &orderv1.CancelOrder{}},
-		States:   w,
-		Do:       w.Do,
-		Logger:   slog.New(slog.DiscardHandler),
+		Deadline: Deadline{
+			Type: l.Type, Path: l.Deadlines[0].Name, Command: &orderv1.CancelOrder{}, List: l, Field: l.Deadlines[0],
+		},
+		States: w,
+		Do:     w.Do,
+		Logger: slog.New(slog.DiscardHandler),
 	}
 }
 
@@ -160,7 +163,7 @@ func TestSweepAfterAFailure(t *testing.T) {
 	}
 
 	_, ids := w.take()
-	if first := CommandID("order.placedAt", &event.Envelope{
+	if first := causation.DeadlineID("order.placedAt", &event.Envelope{
 		Aggregate: "order",
 		Stream:    "o-1",
 		Version:   1,

@@ -186,7 +186,7 @@ func streamIDOf(e *event.Recorded) streamID { return streamID{e.Stream, e.Tenant
 type row struct {
 	aggregates.Snapshot
 	streamID
-	created time.Time       // the recorded time of the stream's first event
+	created time.Time       // the recorded time of the event that has created the stream
 	last    *event.Recorded // the stream's last event in the batch
 }
 
@@ -261,7 +261,7 @@ func (m Model) applyEvent(batch *readmodel.Batch, target *row, recorded *event.R
 	if err != nil || !isNew {
 		return err
 	}
-	if target.created.IsZero() {
+	if target.created.IsZero() || aggregates.IsAbsent(target.State) {
 		target.created = recorded.RecordedTime
 	}
 
@@ -466,7 +466,8 @@ func (m Model) upsertSQL() string {
 			$6::bytea[], $7::text[], $8::text[], $9::text[]` + arguments + `)
 			AS u (id, version, state, created_at, updated_at, snapshot, words, tenant, state_times` + columns + `)
 		ON CONFLICT (id, tenant) DO UPDATE
-		SET version = excluded.version, state = excluded.state, updated_at = excluded.updated_at,
+		SET version = excluded.version, state = excluded.state,
+			created_at = excluded.created_at, updated_at = excluded.updated_at,
 			snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes,
 			state_times = excluded.state_times` + updates + `
 		WHERE states.version < excluded.version`

@@ -70,7 +70,8 @@ func (r *row) users(relation aggregates.Relation) ([]string, error) {
 // Users returns the users that a row has in a relation. It leaves out invalid IDs, because no caller can have such an
 // ID, and because an index could not hold all of them.
 func Users(relation aggregates.Relation, id event.StreamID, state any) []string {
-	if aggregates.IsDeleted(state) { // the application's function may not expect an empty state
+	// The application's function may not expect an empty state.
+	if aggregates.IsDeleted(state) || aggregates.IsAbsent(state) {
 		return nil
 	}
 

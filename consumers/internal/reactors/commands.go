@@ -1,7 +1,6 @@
 package reactors
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,13 +133,6 @@ func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[str
 		topology.PartitionOf(o.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
 }
 
-// commandGroup contains the commands of an event that are numbered together. So an ID stays the same if a release adds
-// or removes a command of another type, or to another stream.
-type commandGroup struct {
-	to          event.Address
-	commandType string
-}
-
 // deriveCommands returns the commands that an event causes, without their signatures.
 func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 	caused, err := decodeAndCall(&r.cfg, defaultTimeout, recorded.Recorded, r.cfg.React)
@@ -148,20 +140,8 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 		return nil, err
 	}
 
-	if len(caused) > 0 && recorded.Reactions >= r.cfg.MaxReactions {
-		return nil, fmt.Errorf("%w: %d reactors in a row led to event %s: they probably trigger each other in a "+
-			"loop. If they do not, raise MaxReactions",
-			event.ErrInvalid, recorded.Reactions, recorded.ID())
-	}
-
-	counts := map[string]int{} // by type
-	for _, command := range caused {
-		counts[command.Type]++
-	}
-
-	out := make([]outgoing, 0, len(caused))
-	earlier := map[commandGroup]int{}
-	for _, command := range caused {
+	targets := make([]causation.Target, len(caused))
+	for i, command := range caused {
 		switch {
 		case !slices.Contains(r.cfg.Targets, command.To.Log()):
 			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets",
@@ -171,37 +151,17 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 				event.ErrInvalid, command.Type, len(command.Data), maxsize.Command(r.cfg.EventBytes))
 		}
 
-		if err := command.To.Check(); err != nil {
-			return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
-		}
+		targets[i] = command.target()
+	}
 
-		group := commandGroup{command.To, command.Type}
-		envelope := wire.Command{
-			ID:            causation.IndexedID(CommandID(r.cfg.Name, &recorded.Envelope, command.Type), earlier[group]),
-			Type:          command.Type,
-			Time:          recorded.Time,
-			After:         recorded.RecordedTime,
-			CausationID:   recorded.ID(),
-			CorrelationID: cmp.Or(recorded.CorrelationID, recorded.CausationID),
-			Reactions:     recorded.Reactions + 1,
-			Awaited:       recorded.Awaited,
-			ReturnState:   recorded.Awaited,
-			TraceParent:   recorded.TraceParent,
-			Origin:        recorded.ChainOrigin(),
-			Metadata:      recorded.Metadata,
-			Cause: wire.Cause{
-				Reactor: r.cfg.Name,
-				Event: event.Position{
-					Aggregate: recorded.Address().Log(),
-					Partition: recorded.Partition,
-					Offset:    recorded.Offset,
-				},
-				Count: counts[command.Type],
-			},
-		}
-		envelope.SendTo(command.To, command.Keyed)
-		earlier[group]++
-		out = append(out, outgoing{Command: envelope, body: command, position: len(out)})
+	envelopes, err := causation.Reactions(r.cfg.Name, r.cfg.MaxReactions, &recorded.Envelope, targets)
+	if err != nil {
+		return nil, err
+	}
+
+	out := make([]outgoing, len(caused))
+	for i := range caused {
+		out[i] = outgoing{Command: envelopes[i], body: caused[i], position: i}
 	}
 
 	return out, r.setOthers(out, recorded)

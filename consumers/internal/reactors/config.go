@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/serde"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -35,6 +36,10 @@ type Command struct {
 	Type        string
 	ContentType string
 	Data        []byte
+}
+
+func (c Command) target() causation.Target {
+	return causation.Target{To: c.To, Keyed: c.Keyed, Type: c.Type}
 }
 
 // Reaction returns the commands that an event causes, if any. It must be a pure function of the event, because the
@@ -126,7 +131,7 @@ type Config struct {
 // withDefaults returns a copy of the configuration in which unset fields have their default values.
 func (c Config) withDefaults() Config {
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
-	c.MaxReactions = cmp.Or(c.MaxReactions, 1000)
+	c.MaxReactions = cmp.Or(c.MaxReactions, causation.DefaultMaxReactions)
 	c.BatchRecords = cmp.Or(c.BatchRecords, 1000)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 10*time.Second)
 	c.RetryMin = cmp.Or(c.RetryMin, 100*time.Millisecond)
@@ -206,13 +211,6 @@ func (c Config) validate() error {
 	}
 
 	return nil
-}
-
-// CommandID returns the permanent ID of the first command of a type that a reactor sends to a stream for an event (see
-// causation.IndexedID). It is the same for all streams, because the processor adds the stream to its key. So it can be
-// computed from the event alone.
-func CommandID(reactor string, e *event.Envelope, commandType string) string {
-	return wire.PermanentID("reactor", reactor, e.IdempotencyKey(), commandType)
 }
 
 // ReactionOf returns the Reaction for the spec. targets maps the types of its commands to their aggregate types.

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
 	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -232,7 +233,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("commands because of %v, want %v", got, want)
 	}
-	if countByID(commands(t, log))[reactors.CommandID("purchases", &events[0], "customer.v1.RecordPurchase")] != 1 {
+	if countByID(commands(t, log))[causation.ReactionID("purchases", &events[0], "customer.v1.RecordPurchase")] != 1 {
 		t.Error("the command of a dead-lettered event has a different ID")
 	}
 

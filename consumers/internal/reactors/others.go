@@ -36,9 +36,9 @@ func (r *Reactor) setOthers(commands []outgoing, e *sourceEvent) error {
 		return nil
 	}
 
-	groups := map[commandGroup][]*outgoing{}
+	groups := map[causation.Target][]*outgoing{}
 	for i := range commands {
-		key := commandGroup{commands[i].body.To, commands[i].Type}
+		key := commands[i].body.target()
 		groups[key] = append(groups[key], &commands[i])
 	}
 

@@ -38,6 +38,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
@@ -209,7 +210,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	}
 
 	want := wire.Command{
-		ID:          reactors.CommandID("purchases", &events[1], "customer.v1.RecordPurchase"),
+		ID:          causation.ReactionID("purchases", &events[1], "customer.v1.RecordPurchase"),
 		Type:        "customer.v1.RecordPurchase",
 		Aggregate:   "customer",
 		Stream:      "c-9",
@@ -307,7 +308,7 @@ func TestReactionsAreSigned(t *testing.T) {
 
 func TestCommandIDsNeverChange(t *testing.T) {
 	e := event.Envelope{Aggregate: "order", Stream: "cdnow-1", Version: 2, RecordedTime: time.UnixMicro(5)}
-	assert.Equal(t, "once:a8c43971-548d-56bf-b4fb-c3ff2a310a05", reactors.CommandID("purchases", &e, "a.v1.B"))
+	assert.Equal(t, "once:a8c43971-548d-56bf-b4fb-c3ff2a310a05", causation.ReactionID("purchases", &e, "a.v1.B"))
 }
 
 func TestReactorWithoutAStartingPointWaitsForASeek(t *testing.T) {

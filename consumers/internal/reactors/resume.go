@@ -146,11 +146,11 @@ func (e restoredEvent) deadCommandRecord(
 // tenant, aggregate type or version.
 func (e restoredEvent) commandID(former consumerinfo.PendingCommand) string {
 	firstID, index := causation.SplitID(former.ID)
-	if firstID != CommandID(e.reactor, e.Original, former.Type) {
+	if firstID != causation.ReactionID(e.reactor, e.Original, former.Type) {
 		return former.ID
 	}
 
-	return causation.IndexedID(CommandID(e.reactor, e.Restored, former.Type), index)
+	return causation.IndexedID(causation.ReactionID(e.reactor, e.Restored, former.Type), index)
 }
 
 // others returns the value that wire.Cause.Others has after the restore.

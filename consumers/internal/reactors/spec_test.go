@@ -25,7 +25,7 @@ import (
 // An event causes the commands of all reactions for its type, in their order.
 func TestSpec(t *testing.T) {
 	s := reactor.Spec{Name: "s", On: []reactor.Handler{
-		reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
+		reactor.Handle(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 			return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{Order: string(e.Stream)}
 		}),
 		reactor.OnEach(func(
@@ -87,7 +87,7 @@ func TestACommandOmitsUnknownFields(t *testing.T) {
 		command.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1))
 		return "ada", command
 	}
-	spec := reactor.Spec{Name: "s", On: []reactor.Handler{reactor.On(copying)}}
+	spec := reactor.Spec{Name: "s", On: []reactor.Handler{reactor.Handle(copying)}}
 	react := reactors.ReactionOf(spec, map[string]*aggregates.Type{purchaseType: {Name: "customer"}})
 
 	commands, err := react(&event.Recorded{Body: &orderv1.OrderPaid{}})

@@ -37,7 +37,7 @@ func TestGuidesShowThisCode(t *testing.T) {
 		"external-topics.md",
 		"history.md",
 		"routes.md",
-		"sagas.md#recurring-jobs",
+		"schedules.md",
 		"schema-evolution.md#correct-wrong-events",
 		"schema-evolution.md#split-an-event-type",
 		"schema-evolution.md#split-an-aggregate",

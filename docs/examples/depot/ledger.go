@@ -71,7 +71,7 @@ func closed(s *depotv1.Ledger, _ *depotv1.Closed) {
 
 // CarryOver is the reactor that moves a closing balance to the next month.
 var CarryOver = reactor.Spec{Name: "carry_over", BeginAt: consumers.Start, On: []reactor.Handler{
-	reactor.On(func(e *event.Recorded, closed *depotv1.Closed) (event.StreamID, *depotv1.CarryOver) {
+	reactor.Handle(func(e *event.Recorded, closed *depotv1.Closed) (event.StreamID, *depotv1.CarryOver) {
 		return event.StreamID(closed.Next), &depotv1.CarryOver{From: string(e.Stream), Cents: closed.BalanceCents}
 	}),
 }}

@@ -63,7 +63,7 @@ func openWallet(c decider.CommandInfo, _ *depotv1.Wallet, cmd *depotv1.OpenWalle
 
 // OpenWallets is the reactor that opens a wallet with the points that have left a member.
 var OpenWallets = reactor.Spec{Name: "open_wallets", BeginAt: consumers.Start, On: []reactor.Handler{
-	reactor.On(func(e *event.Recorded, moved *depotv1.PointsMoved) (event.StreamID, *depotv1.OpenWallet) {
+	reactor.Handle(func(e *event.Recorded, moved *depotv1.PointsMoved) (event.StreamID, *depotv1.OpenWallet) {
 		return e.Stream, &depotv1.OpenWallet{Points: moved.Points}
 	}),
 }}

@@ -43,20 +43,16 @@ var config = depot.Config{
 	},
 }
 
-// refreshes and ticks count the calls by the two workers.
-var refreshes, ticks atomic.Int64
+// refreshes counts the calls by the worker.
+var refreshes atomic.Int64
 
 func TestMain(m *testing.M) {
 	worker := depot.TariffWorker(func(context.Context) error {
 		refreshes.Add(1)
 		return nil
 	})
-	counter := depot.Every("counter", 100*time.Millisecond, func(context.Context, *cqrsflow.App, time.Time) error {
-		ticks.Add(1)
-		return nil
-	})
 	parts := slices.Concat(depot.Parts(config), depot.PartnerParts(), depot.MemberParts())
-	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: authenticate}, append(parts, worker, counter)...)
+	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: authenticate}, append(parts, worker)...)
 }
 
 // authenticate accepts the header "Authorization: admin". All other callers are anonymous.
@@ -201,17 +197,9 @@ func TestNightlyDispatch(t *testing.T) {
 	_, err := cqrsflowtest.Client(t, depot.Parcels).Do(t.Context(), "p-3", &depotv1.Pay{Payment: "pay-4"})
 	require.NoError(t, err)
 
-	night := time.Date(2026, time.March, 2, 2, 30, 0, 0, time.UTC)
 	cqrsflowtest.AwaitIdle(t) // the job reads a list
-	require.NoError(t, depot.DispatchPaid(t.Context(), cqrsflowtest.Start(t).App, night))
-	require.NoError(t, depot.DispatchPaid(t.Context(), cqrsflowtest.Start(t).App, night))
+	cqrsflowtest.Advance(t, 25*time.Hour)
 	cqrsflowtest.Await(t, depot.Parcels, "p-3", func(p *depotv1.Parcel) bool { return p.Status == "dispatched" })
-}
-
-func TestEveryRepeatsItsWork(t *testing.T) {
-	testmode.RequireServers(t)
-	cqrsflowtest.Start(t)
-	require.Eventually(t, func() bool { return ticks.Load() >= 2 }, time.Minute, 10*time.Millisecond)
 }
 
 func TestScansAndArrivals(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 
 var parts = []cqrsflow.Part{
 	cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer", "closed", "until"), cqrsflow.Search("subject"),
-		cqrsflow.Deadline("until", &ticketv1.Close{})),
+		cqrsflow.Deadline("until", &ticketv1.Close{}, cqrsflow.DueTime)),
 	cqrsflow.ProtoFiles(ticket.Schema),
 	projection.Part(desk.OpenTickets),
 	cqrsflow.Query(desk.Busiest),

@@ -10,7 +10,6 @@ import (
 	"example.com/shop/desk"
 	"example.com/shop/device"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
@@ -87,20 +86,6 @@ func TestSearch(t *testing.T) {
 	if !slices.Equal(found, []event.StreamID{"t-3"}) {
 		t.Errorf("the search finds %v", found)
 	}
-}
-
-func TestDeadline(t *testing.T) {
-	_, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-2", &ticketv1.Open{
-		Subject:  "Who has my cup?",
-		Customer: "bea",
-		Until:    timestamppb.New(cqrsflowtest.Now(t).Add(30 * 24 * time.Hour)),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	cqrsflowtest.Advance(t, 30*24*time.Hour)
-	cqrsflowtest.Await(t, ticket.Aggregate, "t-2", (*ticketv1.State).GetClosed)
 }
 
 // Of two devices with the same serial number, the second is withdrawn.

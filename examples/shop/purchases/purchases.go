@@ -16,7 +16,7 @@ import (
 // Reactor sends RecordPurchase to the customer of each paid order. It can safely start at the beginning of the log,
 // because the customer aggregate records each order only once.
 var Reactor = reactor.Spec{Name: "purchases", BeginAt: consumers.Start, On: []reactor.Handler{
-	reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
+	reactor.Handle(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 		return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{
 			Order:       string(e.Stream),
 			Total:       paid.GetTotal(),

@@ -29,7 +29,7 @@ func main() {
 	var options []cqrsflow.AggregateOption
 	if has("bookings") {
 		options = append(options, cqrsflow.List(), cqrsflow.Search("contact.name"),
-			cqrsflow.Deadline("anonymize_at", &hotelv1.Anonymize{}))
+			cqrsflow.Deadline("anonymize_at", &hotelv1.Anonymize{}, cqrsflow.DueTime))
 	}
 
 	parts := []cqrsflow.Part{

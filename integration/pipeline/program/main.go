@@ -63,7 +63,7 @@ var profiles = decider.New[*hotelv1.PlainPerson]("profile", decider.Shared(),
 
 // echo sends a command that is rejected, for each profile that gets the name "echo".
 var echo = reactor.Spec{Name: "echo", BeginAt: consumers.Start, On: []reactor.Handler{
-	reactor.On(func(_ *event.Recorded, e *hotelv1.SignedUp) (event.StreamID, *hotelv1.Link) {
+	reactor.Handle(func(_ *event.Recorded, e *hotelv1.SignedUp) (event.StreamID, *hotelv1.Link) {
 		if e.Name != "echo" {
 			return "", nil
 		}

@@ -54,7 +54,7 @@ func main() {
 		experiments.Part(),
 		cqrsflow.Aggregate(accounts, cqrsflow.List("balance"), listVersion),
 		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), listVersion,
-			cqrsflow.Deadline("closes_at", &bankv1.Close{})),
+			cqrsflow.Deadline("closes_at", &bankv1.Close{}, cqrsflow.DueTime)),
 		cqrsflow.Aggregate(cards), cqrsflow.Policies(policies),
 		projection.Part(statements()), cqrsflow.Query(statement),
 		payments(), bonuses(), webhooks(), contacts(), interest(), deposits(), credits(),

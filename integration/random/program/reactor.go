@@ -15,7 +15,7 @@ import (
 func payments() cqrsflow.Part {
 	return reactor.Part(reactor.Spec{
 		Name: bank.Reactor, BeginAt: consumers.Start,
-		On: []reactor.Handler{reactor.OnEach(payLines), reactor.On(refund), reactor.On(charge)},
+		On: []reactor.Handler{reactor.OnEach(payLines), reactor.Handle(refund), reactor.Handle(charge)},
 	})
 }
 

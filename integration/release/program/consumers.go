@@ -5,6 +5,8 @@ import (
 	"embed"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"os"
 	"path/filepath"
 	"time"
@@ -54,23 +56,23 @@ var visits = projection.Spec{
 
 // welcome adds a note for each booking to the guest "welcome".
 var welcome = reactor.Spec{Name: "welcome", BeginAt: consumers.Start, On: []reactor.Handler{
-	reactor.On(func(e *event.Recorded, _ *hotelv1.Booked) (event.StreamID, *hotelv1.Note) {
+	reactor.OnEach(func(e *event.Recorded, _ *hotelv1.Booked) iter.Seq2[event.StreamID, *hotelv1.Note] {
 		if e.Stream == "dead" && isBroken() {
 			panic(errBroken)
 		}
 
-		return "welcome", &hotelv1.Note{Text: string(e.Stream)}
+		return maps.All(map[event.StreamID]*hotelv1.Note{"welcome": {Text: string(e.Stream)}})
 	}),
 }}
 
 // shipping ships the order "rejected" for the booking with that ID. The order rejects that until it is paid.
 var shipping = reactor.Spec{Name: "shipping", BeginAt: consumers.Start, On: []reactor.Handler{
-	reactor.On(func(e *event.Recorded, _ *hotelv1.Booked) (event.StreamID, *orderv1.ShipOrder) {
-		if e.Stream != "rejected" {
-			return "", nil
+	reactor.OnEach(func(e *event.Recorded, _ *hotelv1.Booked) iter.Seq2[event.StreamID, *orderv1.ShipOrder] {
+		return func(yield func(event.StreamID, *orderv1.ShipOrder) bool) {
+			if e.Stream == "rejected" {
+				yield(e.Stream, &orderv1.ShipOrder{})
+			}
 		}
-
-		return e.Stream, &orderv1.ShipOrder{}
 	}),
 }}
 

@@ -21,7 +21,7 @@ type Request struct {
 	Tenant    string
 	Aggregate string
 	Stream    event.StreamID
-	// Exists reports whether the stream has events.
+	// Exists reports whether an event has created the stream.
 	Exists bool
 	// Facts is called only if a policy that reads the stream applies to the principal and the command.
 	Facts func() aggregates.Facts

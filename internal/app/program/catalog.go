@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/inmemory"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
@@ -117,6 +118,22 @@ func (c *Catalog) Open() []*aggregates.Type {
 	})
 }
 
+// InMemory returns the aggregates, the reactors and the deadlines, for a runtime in memory.
+func (c *Catalog) InMemory() inmemory.Config {
+	cfg := inmemory.Config{Logs: c.Logs}
+	for _, r := range c.Reactors {
+		if r.Outbound == nil {
+			cfg.Reactors = append(cfg.Reactors, r.InMemory())
+		}
+	}
+
+	for _, d := range c.Deadlines {
+		cfg.Deadlines = append(cfg.Deadlines, d.Deadline)
+	}
+
+	return cfg
+}
+
 // Names returns the names of the logs, which are the argument for topology.New.
 func (c *Catalog) Names() []string { return aggregates.Names(c.Logs) }
 
@@ -156,6 +173,8 @@ func (c *Catalog) Lookup(name string) (*aggregates.Type, bool) {
 type Builtins struct {
 	Types, Closed []*aggregates.Type
 	Projections   []readmodel.Projection
+	// Entries are those of Feature.Entries.
+	Entries []Entry
 	// ReservedNames are further names of consumer groups, which added parts must not use.
 	ReservedNames []string
 	// Paths are the paths of the built-in HTTP API, which added parts must not use.
@@ -172,7 +191,7 @@ func NewCatalog(builtins Builtins, entries ...Entry) (*Catalog, error) {
 	}
 
 	types := slices.Clone(builtins.Types)
-	entries = slices.Clone(entries)
+	entries = slices.Concat(builtins.Entries, entries)
 	hasTenants := slices.ContainsFunc(entries, func(entry Entry) bool { return entry.Tenants })
 	for i, entry := range entries {
 		if entry.Err != nil {
@@ -206,6 +225,12 @@ func NewCatalog(builtins Builtins, entries ...Entry) (*Catalog, error) {
 	set, err := resolve(builtins, types, entries)
 	if err != nil {
 		return nil, err
+	}
+
+	for _, entry := range builtins.Entries {
+		if entry.Type != nil {
+			set.BuiltIn = append(set.BuiltIn, entry.Type.Name)
+		}
 	}
 
 	set.Comments = comments

@@ -44,7 +44,7 @@ func notes() projection.Spec {
 
 func shipping() reactor.Spec {
 	return reactor.Spec{Name: "shipping", BeginAt: consumers.Start, On: []reactor.Handler{
-		reactor.On(func(e *event.Recorded, _ *orderv1.OrderPaid) (event.StreamID, *orderv1.ShipOrder) {
+		reactor.Handle(func(e *event.Recorded, _ *orderv1.OrderPaid) (event.StreamID, *orderv1.ShipOrder) {
 			return e.Stream, &orderv1.ShipOrder{}
 		}),
 	}}
@@ -186,27 +186,34 @@ func TestMistakes(t *testing.T) {
 		`the list of orders: order.v1.OrderState has no field "colour"`: {withList(order,
 			"colour")},
 		`add cqrsflow.List()`: {
-			{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}},
+			{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}, DueTime}}},
 		},
 		`the deadline dueAt of orders must be a field of their state`: {
 			{
 				Type:      order,
 				Options:   listing.Options{List: []string{}},
-				Deadlines: []Deadline{{"dueAt", &orderv1.CancelOrder{}}},
+				Deadlines: []Deadline{{"dueAt", &orderv1.CancelOrder{}, DueTime}},
 			},
 		},
 		`the deadline status of orders must be a google.protobuf.Timestamp`: {
 			{
 				Type:      order,
 				Options:   listing.Options{List: []string{"status"}},
-				Deadlines: []Deadline{{"status", &orderv1.CancelOrder{}}},
+				Deadlines: []Deadline{{"status", &orderv1.CancelOrder{}, DueTime}},
 			},
 		},
 		`sends order.v1.OrderPaid, which is not one of their commands`: {
 			{
 				Type:      order,
 				Options:   listing.Options{List: []string{"placedAt"}},
-				Deadlines: []Deadline{{"placedAt", &orderv1.OrderPaid{}}},
+				Deadlines: []Deadline{{"placedAt", &orderv1.OrderPaid{}, DueTime}},
+			},
+		},
+		`needs cqrsflow.DueTime or cqrsflow.FiringTime`: {
+			{
+				Type:      order,
+				Options:   listing.Options{List: []string{}},
+				Deadlines: []Deadline{{Field: "placedAt", Command: &orderv1.CancelOrder{}}},
 			},
 		},
 		`the read model "orders" needs another name: it is the plural of order`: {
@@ -324,7 +331,7 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 	withDeadlines := func(commands ...proto.Message) Entry {
 		part := withList(order, "placedAt")
 		for _, command := range commands {
-			part.Deadlines = append(part.Deadlines, Deadline{Field: "placedAt", Command: command})
+			part.Deadlines = append(part.Deadlines, Deadline{Field: "placedAt", Command: command, Time: DueTime})
 		}
 
 		return part
@@ -334,7 +341,7 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 	twin.Plural = "twins"
 
 	nilReactor := shipping()
-	nilReactor.On[0] = reactor.On[*orderv1.OrderPaid, *orderv1.ShipOrder](nil)
+	nilReactor.On[0] = reactor.Handle[*orderv1.OrderPaid, *orderv1.ShipOrder](nil)
 	nilModel := notes()
 	nilModel.On[0] = projection.On[*orderv1.OrderPaid](nil)
 	nilSubscriber := subscriber.Spec{

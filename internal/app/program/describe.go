@@ -2,12 +2,15 @@ package program
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/evolution"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
@@ -119,12 +122,61 @@ func (p *Program) Described(decides bool) evolution.Program {
 		listVersions[list.Type.Name] = list.Version
 	}
 
+	executable, _ := process.Executable() // The check of version numbers logs the error.
 	return evolution.Program{
 		Types:          p.Types,
 		ListVersions:   listVersions,
 		Consumers:      consumers,
 		PersonalStores: personalStores,
+		Handlers:       p.handlers(),
+		Readers:        p.readers(),
+		Executable:     executable,
 		Removed:        p.Removed,
 		Decides:        decides,
 	}
+}
+
+// handlers returns evolution.Program.Handlers. It leaves out erasures, which no release can lose: see
+// consumerserver.Subscriber.KeepingErasures.
+func (p *Program) handlers() map[string][]string {
+	handlers := map[string][]string{}
+	for _, consumer := range p.Effects() {
+		description := consumer.Describe()
+		handlers[description.Name] = slices.DeleteFunc(eventTypesOf(description.Reads),
+			func(name string) bool { return name == personal.ForgottenType })
+	}
+
+	for _, r := range p.Reactors {
+		if r.Outbound == nil {
+			handlers[r.Name] = r.Steps(p.Types)
+		}
+	}
+
+	return handlers
+}
+
+// readers returns evolution.Program.Readers.
+func (p *Program) readers() map[string][]string {
+	readers := map[string][]string{}
+	for _, consumer := range p.Effects() {
+		description := consumer.Describe()
+		readers[description.String()] = eventTypesOf(description.Reads)
+	}
+
+	for _, projection := range p.Projections {
+		readers["projection "+projection.Model.Name()] = eventTypesOf(projection.Wants)
+	}
+
+	for _, index := range p.Indexes {
+		readers["search index "+index.Model.Name()] = eventTypesOf(index.Wants)
+	}
+
+	return readers
+}
+
+// eventTypesOf returns the distinct event types of all logs.
+func eventTypesOf(byLog map[string][]string) []string {
+	all := slices.Concat(slices.Collect(maps.Values(byLog))...)
+	slices.Sort(all)
+	return slices.Compact(all)
 }

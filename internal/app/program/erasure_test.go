@@ -60,7 +60,7 @@ func subscribeTo[E proto.Message]() subscriber.Handler {
 
 // reactTo returns a handler that sends a command to a guest, which belongs to a tenant.
 func reactTo[E proto.Message]() reactor.Handler {
-	return reactor.On(func(e *event.Recorded, _ E) (event.StreamID, *hotelv1.Note) { return e.Stream, nil })
+	return reactor.Handle(func(e *event.Recorded, _ E) (event.StreamID, *hotelv1.Note) { return e.Stream, nil })
 }
 
 func TestProjectionsWithApplyMustHandleErasures(t *testing.T) {

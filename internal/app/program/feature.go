@@ -38,6 +38,8 @@ type Feature struct {
 
 	// Aggregates are served by the HTTP API like the application's aggregates. Closed aggregates are not served.
 	Aggregates, Closed []*aggregates.Type
+	// Entries are added like the application's parts, for an aggregate that needs a list or a deadline.
+	Entries []Entry
 	// Consumers returns the feature's consumers of the log.
 	Consumers func(*Program, *config.Settings) []consumerserver.Definition
 	// Describe returns the feature's other consumers, such as those of foreign topics.

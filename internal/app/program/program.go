@@ -62,6 +62,7 @@ func New(parts ...part.Part) (*Program, error) {
 		}
 
 		prog.Features = append(prog.Features, feature)
+		builtIn.Entries = append(builtIn.Entries, feature.Entries...)
 		builtIn.Types = slices.Concat(builtIn.Types, feature.Closed, feature.Aggregates)
 		builtIn.Closed = append(builtIn.Closed, feature.Closed...)
 		builtIn.Paths = append(builtIn.Paths, reservedPaths(feature.Endpoints)...)

@@ -161,7 +161,14 @@ func (r *resolver) addList(entry Entry) error {
 	}
 
 	for i, declared := range entry.Deadlines {
-		resolved := consumerserver.Deadline{List: list, Field: list.Deadlines[i], Command: declared.Command}
+		resolved := consumerserver.Deadline{
+			Type:        list.Type,
+			Path:        list.Deadlines[i].Name,
+			Command:     declared.Command,
+			UsesDueTime: declared.Time == DueTime,
+			List:        list,
+			Field:       list.Deadlines[i],
+		}
 		if err := checkDeadlineCommand(list.Type, declared); err != nil {
 			return err
 		}
@@ -189,6 +196,11 @@ func (r *resolver) addList(entry Entry) error {
 func checkDeadlineCommand(typ *aggregates.Type, declared Deadline) error {
 	if declared.Command == nil {
 		return configErrorf("the deadline %s of %s has no command", declared.Field, typ.Plural)
+	}
+
+	if declared.Time != DueTime && declared.Time != FiringTime {
+		return configErrorf("the deadline %s of %s needs cqrsflow.DueTime or cqrsflow.FiringTime",
+			declared.Field, typ.Plural)
 	}
 
 	command, known := typ.CommandOf(codec.Name(declared.Command))
@@ -274,6 +286,10 @@ func (r *resolver) addSubscriber(entry Entry) error {
 	resolved, err := consumerserver.ResolveSubscriber(*entry.Subscriber, r.catalog.Types)
 	if err != nil {
 		return err
+	}
+
+	if entry.OnlyStream != "" {
+		resolved.Projection.Filter = func(e *event.Envelope) bool { return e.Stream == entry.OnlyStream }
 	}
 
 	r.catalog.Subscribers = append(r.catalog.Subscribers, resolved)

@@ -24,6 +24,7 @@ const (
 	rollbackSummary  = "this program is older than a release that has run"
 	replacedSummary  = "this rollback may repeat work"
 	clearTextSummary = "personal data is not encrypted"
+	newEventSummary  = "an event type is new: check that its consumers handle it"
 )
 
 // Check verifies that a program can read the recorded events, commands and states, and that it has not renamed a part
@@ -31,7 +32,8 @@ const (
 // Other errors wrap event.ErrUnavailable, or event.ErrCorrupt if a record of the history cannot be decoded.
 //
 // A release that has run before may lack event types and fields of later releases, so that a rollback works. Check
-// returns a warning for each of them, and for each personal field that some events contain as clear text.
+// returns a warning for each of them, and for each personal field that some events contain as clear text. It
+// also warns of each new event type.
 //
 // Check reads events only if the schemas differ incompatibly, or if a new release has marked a field as personal, to
 // find out whether any event is affected.
@@ -45,11 +47,12 @@ func (h History) Check(ctx context.Context, program Program) (Result, error) {
 	result := Result{PersonalStores: union(recorded.inventories).PersonalStores, changed: map[string]any{}}
 	var errs []error
 	for _, typ := range program.Types {
+		result.warn(newEventSummary, describeNewEvents(typ, program.Readers, recorded.releases)...)
 		errs = append(errs, h.checkSchemas(ctx, typ, program.ListVersions[typ.Name], recorded.releases, &result))
 	}
 
 	result.warn(clearTextSummary, findIneffectiveMarks(program.Types)...)
-	errs = append(errs, h.checkInventory(ctx, program, recorded.inventories, &result))
+	errs = append(errs, h.checkInventory(ctx, program, recorded, &result))
 	if err := errors.Join(errs...); err != nil {
 		return Result{}, err
 	}
@@ -76,7 +79,7 @@ type Result struct {
 	NewLogs []string
 	// PersonalStores names the subscribers that store personal data in any recorded release, earlier or later.
 	PersonalStores []string
-	// changed contains the releases and the inventory that Record must write, by key.
+	// changed contains the releases, the inventory and the handlers that Record must write, by key.
 	changed map[string]any
 }
 

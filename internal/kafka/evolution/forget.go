@@ -9,8 +9,9 @@ import (
 // no program's states are compared with those of the release.
 const noVersion = 0
 
-// ForgetStates lets the next program change its states without a higher decider.Version. The schemas of events and
-// commands stay. The caller must have deleted all stored states, and no process may be running.
+// ForgetStates lets the next program change its states without a higher decider.Version, and delete handlers.
+// The schemas of events and commands stay.
+// The caller must have deleted all stored states, and no process may be running.
 func (h History) ForgetStates(ctx context.Context) error {
 	recorded, err := h.read(ctx)
 	if err != nil {
@@ -18,6 +19,10 @@ func (h History) ForgetStates(ctx context.Context) error {
 	}
 
 	changed := map[string]any{}
+	for key := range recorded.handlerSets {
+		changed[key] = nil
+	}
+
 	for key, r := range recorded.releases {
 		if r.Version != noVersion {
 			r.Version = noVersion

@@ -52,11 +52,17 @@ type contents struct {
 	releases map[string]*release
 	// inventories are in the order in which they were first used.
 	inventories []*inventory
+	// handlerSets are by key.
+	handlerSets map[string]*handlerSet
+}
+
+func newContents() contents {
+	return contents{releases: map[string]*release{}, handlerSets: map[string]*handlerSet{}}
 }
 
 // read returns the contents of the history, which is empty if the topic does not exist.
 func (h History) read(ctx context.Context) (contents, error) {
-	recorded := contents{releases: map[string]*release{}}
+	recorded := newContents()
 	err := h.readTopic(ctx, topology.SchemasTopic(h.Prefix), func(r *kgo.Record) error {
 		return recorded.add(Record{Key: string(r.Key), Value: r.Value})
 	})
@@ -80,6 +86,7 @@ func (c *contents) add(r Record) error {
 	hasKey := func(v *inventory) bool { return v.key() == key }
 	if r.Value == nil { // an operator has deleted the record
 		delete(c.releases, key)
+		delete(c.handlerSets, key)
 		c.inventories = slices.DeleteFunc(c.inventories, hasKey)
 		return nil
 	}
@@ -89,6 +96,7 @@ func (c *contents) add(r Record) error {
 		Logs           map[string]string   `json:"logs"`
 		Consumers      map[string][]string `json:"consumers"`
 		PersonalStores []string            `json:"personalStores"`
+		Handlers       map[string][]string `json:"handlers"`
 	}
 	if err := json.Unmarshal(r.Value, &value); err != nil {
 		return fmt.Errorf("%w: the record %s is not a release: %w", event.ErrCorrupt, key, err)
@@ -98,6 +106,8 @@ func (c *contents) add(r Record) error {
 	case value.Format > releaseFormat:
 		return fmt.Errorf("%w: the record %s has format %d, but this version of cqrsflow reads only up to %d",
 			event.ErrConfig, key, value.Format, releaseFormat)
+	case strings.HasPrefix(key, handlersPrefix):
+		c.handlerSets[key] = &handlerSet{Handlers: value.Handlers}
 	case !strings.HasPrefix(key, inventoryPrefix):
 		c.releases[key] = &value.release
 	case !slices.ContainsFunc(c.inventories, hasKey): // processes that start together each write the inventory
@@ -111,7 +121,7 @@ func (c *contents) add(r Record) error {
 	return nil
 }
 
-// write stores releases and inventories, and replaces those with the same key. A nil value deletes its key.
+// write stores records, and replaces those with the same key. A nil value deletes its key.
 func (h History) write(ctx context.Context, values map[string]any) error {
 	topic := topology.SchemasTopic(h.Prefix)
 	var records []*kgo.Record

@@ -22,6 +22,14 @@ type Program struct {
 	Consumers map[string][]string
 	// PersonalStores contains the names of the subscribers that store personal data.
 	PersonalStores []string
+	// Handlers contains the handlers of these parts, by the name of the part. A handler is an event type or, in a
+	// reactor, "EVENT:COMMAND".
+	Handlers map[string][]string
+	// Readers contains the event types that each consumer handles, by its kind and name, such as "projection totals".
+	// It lacks the consumers that get all events.
+	Readers map[string][]string
+	// Executable identifies the program's executable. It is empty if that is unknown.
+	Executable string
 	// Removed contains the names that the program has declared with cqrsflow.Removed.
 	Removed []string
 	// Decides is true if the process has the role "command". Other processes may have only some of the aggregate types.
@@ -100,11 +108,12 @@ func union(inventories []*inventory) *inventory {
 }
 
 // checkInventory returns an error that wraps event.ErrConfig if the program may have renamed something, which would
-// then start without its data. recorded contains the inventories in the order in which they were first used.
+// then start without its data, or if it lacks a handler.
 //
 // Only the inventories before the program's own count. A program may lack what later ones have added, so that a
 // rollback works.
-func (h History) checkInventory(ctx context.Context, program Program, recorded []*inventory, result *Result) error {
+func (h History) checkInventory(ctx context.Context, program Program, history contents, result *Result) error {
+	recorded := history.inventories
 	own := inventoryOf(program)
 	position, ranBefore := own.positionIn(recorded)
 	if !ranBefore {
@@ -117,7 +126,8 @@ func (h History) checkInventory(ctx context.Context, program Program, recorded [
 		return err
 	}
 
-	problems = append(problems, findReplacedConsumers(program, own, earlier)...)
+	problems = slices.Concat(problems, findReplacedConsumers(program, own, earlier),
+		checkHandlers(program, history.handlerSets, result.changed))
 	if len(problems) > 0 {
 		return fmt.Errorf("%w: this program lacks parts of an earlier release:\n  %s\nSee \"Rename or remove a part\" "+
 			"in docs/guides/schema-evolution.md", event.ErrConfig, strings.Join(problems, "\n  "))

@@ -14,7 +14,7 @@ import (
 // Without a log, CheckNext assumes that every release has written all of its event types and commands. A new release is
 // not a rollback, so a missing field or a lower version is a problem, although History.Check only warns of it.
 func CheckNext(program Program, recorded []Record) (problems []string, missing []Record, err error) {
-	history := contents{releases: map[string]*release{}}
+	history := newContents()
 	for _, r := range recorded {
 		if err := history.add(r); err != nil {
 			return nil, nil, err
@@ -33,7 +33,9 @@ func CheckNext(program Program, recorded []Record) (problems []string, missing [
 		problems = append(problems, checkNextRelease(current, history.releases)...)
 	}
 
-	problems = append(problems, checkNextInventory(program, own, history.inventories)...)
+	program.Executable = "" // It differs after each edit.
+	problems = slices.Concat(problems, checkNextInventory(program, own, history.inventories),
+		checkHandlers(program, history.handlerSets, values))
 
 	for _, r := range recorded {
 		delete(values, r.Key)

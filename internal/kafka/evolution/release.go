@@ -31,6 +31,8 @@ type release struct {
 	Events map[string]Schema `json:"events"`
 	// Retired are the names of the event types that are no longer applied to the state (decider.Retire).
 	Retired []string `json:"retired,omitempty"`
+	// Refusals are the names of the event types that create no stream (decider.Refusal).
+	Refusals []string `json:"refusals,omitempty"`
 	// Commands are the schemas of all command types by name.
 	Commands map[string]Schema `json:"commands,omitempty"`
 }
@@ -40,6 +42,7 @@ func releaseOf(typ *aggregates.Type, listVersion int) (*release, error) {
 	result := &release{Format: releaseFormat, Aggregate: typ.Name, Version: typ.Version, Events: map[string]Schema{}}
 	result.ListVersion = listVersion
 	result.Retired = typ.Retired
+	result.Refusals = typ.Refusals
 	for _, state := range []any{typ.Initial(), typ.Viewed()} {
 		descriptor := state.(proto.Message).ProtoReflect().Descriptor()
 		result.States = append(result.States, Describe(descriptor))
@@ -112,6 +115,11 @@ func (r *release) compareWith(recorded *release) []finding {
 		retirementChanged := slices.Contains(recorded.Retired, name) != slices.Contains(r.Retired, name)
 		if recorded.Version == r.Version && retirementChanged {
 			add(r.needsVersion("decider.Retire was added or removed for "+name), name)
+		}
+
+		refusalChanged := slices.Contains(recorded.Refusals, name) != slices.Contains(r.Refusals, name)
+		if recorded.Version == r.Version && refusalChanged {
+			add(r.needsVersion("decider.Refusal was added or removed for "+name), name)
 		}
 	}
 

@@ -128,7 +128,7 @@ func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, da
 // checkDeclared returns an error that wraps event.ErrInvalid if the encoding of a new event or state has an undeclared
 // enum value or field. Its readers would wait for a release that does not exist.
 func checkDeclared(data []byte, m proto.Message) error {
-	if field := codec.UnknownFieldIn(data, m); field != "" && !IsDeleted(m) {
+	if field := codec.UnknownFieldIn(data, m); field != "" && !IsDeleted(m) && !IsAbsent(m) {
 		return fmt.Errorf("%w: %s: the schema does not declare %s", event.ErrInvalid, codec.Name(m), field)
 	}
 
@@ -160,8 +160,8 @@ func (c Protobuf) EncodeState(buf []byte, state any) ([]byte, error) {
 // DecodeState returns a state as a proto.Message. Errors wrap event.ErrUndecodable or wire.ErrUnknownField.
 func (c Protobuf) DecodeState(data []byte) (any, error) {
 	m := c.State.ProtoReflect().New().Interface()
-	if bytes.Equal(data, tombstone) { // unmarshal would discard its field
-		SetDeleted(m)
+	if bytes.Equal(data, tombstone) || bytes.Equal(data, absence) { // unmarshal would discard the mark
+		m.ProtoReflect().SetUnknown(bytes.Clone(data))
 		return m, nil
 	}
 

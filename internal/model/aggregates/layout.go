@@ -23,7 +23,27 @@ import (
 
 // Logs returns a Type for each log, in the order of the aggregate types. An aggregate type without a boundary
 // represents its own log. The types of a boundary become the Members of a new Type. Errors wrap event.ErrConfig.
-func Logs(types []*Type) (logs []*Type, err error) {
+func Logs(types []*Type) ([]*Type, error) {
+	logs, err := PartialLogs(types)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, log := range logs {
+		stepIndex := slices.IndexFunc(log.Commands, func(c Command) bool { return c.Step })
+		hasTransaction := slices.ContainsFunc(log.Commands, func(c Command) bool { return c.Transaction })
+		if stepIndex >= 0 && !hasTransaction {
+			return nil, fmt.Errorf("%w: %s is a decider.Step, but %q has no transaction: check the name in "+
+				"decider.Boundary, and that the program gets the result of With(decider.Transaction(…))",
+				event.ErrConfig, log.Commands[stepIndex].Type, log.Name)
+		}
+	}
+
+	return logs, nil
+}
+
+// PartialLogs is like Logs, for a test that may have only some types of a boundary, and so may lack its transactions.
+func PartialLogs(types []*Type) (logs []*Type, err error) {
 	for _, typ := range types {
 		logIndex := slices.IndexFunc(logs, func(log *Type) bool { return log.Name == typ.Log() })
 		boundaryNameTaken := slices.ContainsFunc(types, func(other *Type) bool { return other.Name == typ.Boundary })
@@ -46,7 +66,7 @@ func Logs(types []*Type) (logs []*Type, err error) {
 				"nothing is atomic across tenants, so move one out",
 				event.ErrConfig, typ.Boundary, logs[logIndex].Members[0].Name, typ.Name)
 		case logs[logIndex].Keyed != typ.Keyed:
-			return nil, MixedBoundaryError(logs[logIndex].Members[0], typ)
+			return nil, mixedBoundaryError(logs[logIndex].Members[0], typ)
 		default:
 			logs[logIndex].Members = append(logs[logIndex].Members, typ)
 		}
@@ -56,21 +76,13 @@ func Logs(types []*Type) (logs []*Type, err error) {
 		if log.Members != nil {
 			log.mergeMembers()
 		}
-
-		stepIndex := slices.IndexFunc(log.Commands, func(c Command) bool { return c.Step })
-		hasTransaction := slices.ContainsFunc(log.Commands, func(c Command) bool { return c.Transaction })
-		if stepIndex >= 0 && !hasTransaction {
-			return nil, fmt.Errorf("%w: %s is a decider.Step, but %q has no transaction: check the name in "+
-				"decider.Boundary, and that the program gets the result of With(decider.Transaction(…))",
-				event.ErrConfig, log.Commands[stepIndex].Type, log.Name)
-		}
 	}
 
 	return logs, nil
 }
 
-// MixedBoundaryError returns the error for two types of a boundary of which only one has a partition key.
-func MixedBoundaryError(a, b *Type) error {
+// mixedBoundaryError returns the error for two types of a boundary of which only one has a partition key.
+func mixedBoundaryError(a, b *Type) error {
 	return fmt.Errorf("%w: the boundary %q has %s and %s, but only one of them has decider.KeyedBoundary: "+
 		"give all types of a boundary the same option", event.ErrConfig, a.Boundary, a.Name, b.Name)
 }

@@ -22,7 +22,7 @@ const (
 )
 
 // Tx is a transaction that is being decided. It only collects events and states, so its caller can either append all
-// events or discard them. The processor, `cqrsflow compare` and package decidertest all use Tx, with different Load
+// events or discard them. The processor, `cqrsflow compare` and package inmemory all use Tx, with different Load
 // functions. It is not safe for concurrent use.
 type Tx struct {
 	// Command is the transaction's command. The stream that this command is sent to is called the target.

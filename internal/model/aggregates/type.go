@@ -3,7 +3,7 @@
 //
 // Package decider builds a [Type] from an application's typed handlers, and [TypeOf] retrieves it. In a Type, commands,
 // events and states have the Go type any, so that one engine can serve all aggregates. The package also contains the
-// logic that the processor, `cqrsflow compare` and package decidertest share: applying events to states, running
+// logic that the processor, `cqrsflow compare` and package inmemory share: applying events to states, running
 // transactions, and extracting unique values.
 package aggregates
 
@@ -35,6 +35,9 @@ type Type struct {
 	Events, Appended []string
 	// Retired are the wire names of the events that decider.Retire has registered, sorted.
 	Retired []string
+	// Refusals are the wire names of the events of decider.Refusal, and of the old types that are upcast to them.
+	// They are sorted.
+	Refusals []string
 	// Messages contains the protobuf types of all commands and events, by wire name.
 	Messages map[string]protoreflect.MessageType
 	// Relations are the relations between a stream and users, sorted by name.
@@ -79,7 +82,7 @@ type Command struct {
 
 // Funcs are the pure functions of a Type. They panic if an argument does not belong to the aggregate.
 type Funcs struct {
-	// Initial returns a new, empty state.
+	// Initial returns a new, empty state. If the type has Refusals, that state has the mark of absence.
 	Initial func() any
 	// Copy returns a deep copy of a state or an event.
 	Copy func(any) any
@@ -157,9 +160,9 @@ func (t *Type) Facts(id event.StreamID, state any) Facts {
 }
 
 // View returns the form of a state that clients receive: its decider.View, or the state itself if the type has no view.
-// It returns nil for a hidden or deleted stream.
+// It returns nil for a hidden, deleted or absent stream.
 func (t *Type) View(state any) any {
-	if IsDeleted(state) {
+	if IsDeleted(state) || IsAbsent(state) {
 		return nil
 	}
 	if t.Funcs.View == nil {

@@ -1,5 +1,6 @@
-// Package causation links the commands that a subscriber sends to the event for which it was called. The engine of
-// subscribers puts a [Call] into the handler's context, and producer.Client applies it.
+// Package causation links the commands of reactors, deadlines and subscribers to the events that cause them, and
+// derives their IDs. The engine of subscribers puts a [Call] into the handler's context, and producer.Client
+// applies it.
 package causation
 
 import (
@@ -8,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -21,6 +23,9 @@ type Call struct {
 	ReadAgain bool
 	// CanWait is true if the subscriber has RetryFor, so that the event can be retried without stopping the others.
 	CanWait bool
+	// Period is set if the subscriber is the job of a schedule. It takes the place of the event in the IDs of commands,
+	// because a restore or a recovery can record a period again.
+	Period time.Time
 	// Cancel ends the context of the handlers.
 	Cancel context.CancelCauseFunc
 
@@ -60,6 +65,19 @@ func (c *Call) Link(command *wire.Command) {
 	command.After = c.Event.RecordedTime
 	command.Reactions = c.Event.Reactions + 1
 	command.ReadAgain = c.ReadAgain
+	command.Time = c.Period
+}
+
+// IsJob reports whether the call is that of a schedule's job.
+func (c *Call) IsJob() bool { return !c.Period.IsZero() }
+
+// input identifies what the call handles.
+func (c *Call) input() string {
+	if c.IsJob() {
+		return c.Period.UTC().Format(time.RFC3339)
+	}
+
+	return c.Event.IdempotencyKey()
 }
 
 // Refuse ends the call after a command was refused, and returns Refusal. A retry of the event sends that command
@@ -85,7 +103,7 @@ func (c *Call) Refusal() error {
 // KeyedID returns the ID for a command with an idempotency key. The key distinguishes only the commands of this event.
 func (c *Call) KeyedID(command *wire.Command, key string) string {
 	stream := command.Address().String()
-	return wire.PermanentID("subscriber", c.Subscriber, c.Event.IdempotencyKey(), stream, command.Type, key)
+	return wire.PermanentID("subscriber", c.Subscriber, c.input(), stream, command.Type, key)
 }
 
 // Claim returns the ID for a command without an idempotency key. The ID depends on the event and on the command's
@@ -111,12 +129,16 @@ func (c *Call) Claim(command *wire.Command, body []byte) (id string, err error) 
 	}
 
 	c.claims[address] = content
-	return UnkeyedID(c.Subscriber, c.Event, address), nil
+	return unkeyedID(c.Subscriber, c.input(), address), nil
 }
 
 // UnkeyedID returns the ID of the command without an idempotency key that a subscriber sends to a stream for an event.
 func UnkeyedID(subscriber string, e *event.Envelope, stream event.Address) string {
-	return wire.PermanentID("subscriber", subscriber, e.IdempotencyKey(), stream.String())
+	return unkeyedID(subscriber, e.IdempotencyKey(), stream)
+}
+
+func unkeyedID(subscriber, input string, stream event.Address) string {
+	return wire.PermanentID("subscriber", subscriber, input, stream.String())
 }
 
 // Accepted records that the claimed command for a stream has been accepted. Until then, the call may repeat it.

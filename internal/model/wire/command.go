@@ -39,8 +39,8 @@ type Command struct {
 	// does not exist.
 	ExpectedVersion *event.Version
 	// Deadline is set only in scheduled commands (see cqrsflow.Deadline). It is the JSON path of a timestamp in the
-	// stream's view, such as "payUntil". The command is decided only if that timestamp is set and is not later than
-	// RecordedTime.
+	// stream's state, such as "payUntil". The command is decided only if that timestamp is set and is not later than
+	// RecordedTime. If such a command has a Time, the timestamp replaces it.
 	Deadline string
 	// CausationID is the ID of the message that caused the command. Optional.
 	CausationID string
@@ -109,6 +109,28 @@ type Command struct {
 // Address returns the address of the command's stream.
 func (c *Command) Address() event.Address {
 	return event.Address{Tenant: c.Tenant, Boundary: c.Boundary, Aggregate: c.Aggregate, Stream: c.Stream}
+}
+
+// Event returns the envelope of an event that the command appends to a stream, without the event's type, data and
+// position. The command must have its times.
+func (c *Command) Event(aggregate string, stream event.StreamID, version event.Version) event.Envelope {
+	return event.Envelope{
+		Tenant:        c.Tenant,
+		Boundary:      c.Boundary,
+		Aggregate:     aggregate,
+		Stream:        stream,
+		Version:       version,
+		Time:          c.Time,
+		RecordedTime:  c.RecordedTime,
+		CausationID:   c.ID,
+		CorrelationID: c.CorrelationID,
+		Reactions:     c.Reactions,
+		Origin:        c.Origin,
+		Awaited:       c.Awaited,
+		TraceParent:   c.TraceParent,
+		Metadata:      c.Metadata,
+		Principal:     c.Principal,
+	}
 }
 
 // ReturnsOtherState reports whether the outcome includes the state of another stream of a transaction. eventTypes are

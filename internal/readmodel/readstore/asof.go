@@ -157,6 +157,7 @@ func (h *History) state(
 	defer rows.Close()
 	cachedVersion := snapshot.Version
 	lastVersion := cachedVersion
+	isCreated := snapshot.Exists()
 	var found gaps
 	for rows.Next() {
 		var envelope event.Envelope
@@ -170,9 +171,11 @@ func (h *History) state(
 		}
 
 		lastVersion = envelope.Version
+		isCreation := !isCreated && typ.Creates(envelope.Type)
+		isCreated = isCreated || isCreation
 		if !at.includes(&envelope) {
 			// Without the first event, later events would produce an impossible state
-			if lastVersion == 1 && !typ.NoCreationEvent {
+			if isCreation && !typ.NoCreationEvent {
 				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, readoptions.ErrNotYet)
 			}
 

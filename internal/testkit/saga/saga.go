@@ -56,7 +56,7 @@ func PartsNamed(name string, faulty bool, options ...decider.Option) []cqrsflow.
 	return []cqrsflow.Part{
 		cqrsflow.Aggregate(purses),
 		reactor.Part(reactor.Spec{Name: "credits", BeginAt: consumers.Start, On: []reactor.Handler{
-			reactor.On(func(_ *event.Recorded, t *schoolv1.Transfer) (event.StreamID, *schoolv1.Credit) {
+			reactor.Handle(func(_ *event.Recorded, t *schoolv1.Transfer) (event.StreamID, *schoolv1.Credit) {
 				if faulty && t.Amount == PoisonEventAmount {
 					panic("a fault")
 				}

@@ -182,7 +182,7 @@ func (h *commandHandler) attachStreams(
 		if err != nil && !isUnreadable(err) {
 			return err
 		}
-		if err != nil || stream.Version == 0 {
+		if err != nil || !stream.Exists() {
 			continue
 		}
 

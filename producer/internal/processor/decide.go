@@ -83,13 +83,9 @@ func (d *decision) change(stream *loadedStream) int {
 	return len(d.changes) - 1
 }
 
-// The limits of a command's events. The outcome lists all events, and must not become too large for Kafka.
-const (
-	// maxEvents is the maximum number of events that one command can append.
-	maxEvents = 10_000
-	// refSize is the approximate size of an event's reference in an outcome, without its names.
-	refSize = 16
-)
+// refSize is the approximate size of an event's reference in an outcome, without its names. The outcome lists all
+// events, and must not become too large for Kafka.
+const refSize = 16
 
 // bodySize is the buffer size that is reserved for an event's body. A larger body gets a separate allocation.
 const bodySize = 256
@@ -176,9 +172,10 @@ func (h *commandHandler) decideSingleStream(part *partition, att *attempt) (err 
 		return h.toRejection(part, att, err)
 	case len(bodies) == 0:
 		return nil
-	case len(bodies) > maxEvents:
-		return event.Reject(wire.CodeEventTooLarge, "the command would append %d events; at most %d are allowed",
-			len(bodies), maxEvents)
+	}
+
+	if err := aggregates.CheckEventCount(len(bodies)); err != nil {
+		return err
 	}
 
 	result := &h.scratch.decision
@@ -201,24 +198,8 @@ func (h *commandHandler) addEvent(
 	cmd := att.cmd
 	result := &h.scratch.decision
 	target := result.changes[changeIndex].after
-	envelope := event.Envelope{
-		Tenant:        cmd.Tenant,
-		Boundary:      cmd.Boundary,
-		Aggregate:     target.typ.Name,
-		Stream:        id,
-		Version:       target.Version + 1,
-		Time:          cmd.Time,
-		RecordedTime:  cmd.RecordedTime,
-		CausationID:   cmd.ID,
-		CorrelationID: cmd.CorrelationID,
-		Reactions:     cmd.Reactions,
-		Origin:        cmd.Origin,
-		Awaited:       cmd.Awaited,
-		TraceParent:   cmd.TraceParent,
-		Metadata:      cmd.Metadata,
-		Principal:     cmd.Principal,
-		Variant:       cmp.Or(result.changes[changeIndex].assignment, att.recordedVariant),
-	}
+	envelope := cmd.Event(target.typ.Name, id, target.Version+1)
+	envelope.Variant = cmp.Or(result.changes[changeIndex].assignment, att.recordedVariant)
 	envelope.Data, err = h.enc.Body(bodySize, func(buf []byte) (data []byte, err error) {
 		envelope.Type, envelope.ContentType, data, err = target.typ.Codec.EncodeEvent(buf, body)
 		return data, err
@@ -294,23 +275,13 @@ func (h *commandHandler) reportBug(part *partition, att *attempt, err error, mes
 	return &event.Rejection{Code: wire.CodeInternal, Message: message}
 }
 
-// checkDeadlineChanges rejects the decision of a scheduled command if it has events, but the stream would stay due
-// for ever, so that the command would be sent again and again with new IDs. A later time in the past is permitted,
-// because a periodic deadline must catch up after an outage.
-func checkDeadlineChanges(cmd *wire.Command, target *loadedStream, result *decision) error {
-	before := aggregates.DeadlineOf(target.State, cmd.Deadline)
-	after := before
-	for _, streamChange := range result.changes {
-		if streamChange.after.id == target.id {
-			after = aggregates.DeadlineOf(streamChange.after.State, cmd.Deadline)
+// stateOf returns the state of a stream after the decision.
+func (d *decision) stateOf(stream *loadedStream) any {
+	for _, streamChange := range d.changes {
+		if streamChange.after.id == stream.id {
+			return streamChange.after.State
 		}
 	}
 
-	advances := after == nil || (after.AsTime().After(before.AsTime()) && !after.AsTime().Equal(cmd.RecordedTime))
-	if len(result.events) == 0 || advances {
-		return nil
-	}
-
-	return event.Reject(wire.CodeDeadlineUnchanged, "the events of %s must clear the deadline %s, or move it to a "+
-		"later time other than now; otherwise they would be appended again and again", cmd.Type, cmd.Deadline)
+	return stream.State
 }

@@ -317,39 +317,29 @@ func (h *commandHandler) process(
 	}
 
 	// 5. Check the preconditions: the expected version, and the time of a deadline.
-	if cmd.ExpectedVersion != nil && *cmd.ExpectedVersion != target.Version {
+	dueBy := outcome.RecordedTime
+	if cmd.Deadline != "" {
+		dueBy = deadlineTime(h.clock, rec, outcome.RecordedTime)
+	}
+
+	if conflict := aggregates.CheckPreconditions(cmd, target.Snapshot, dueBy); conflict != nil {
 		outcome.Kind = event.Conflict
-		outcome.Code = wire.CodeVersionConflict
-		outcome.Message = fmt.Sprintf("expected version %d of %s, but it is %d",
-			*cmd.ExpectedVersion, cmd.Stream, target.Version)
+		outcome.Code = conflict.Code
+		outcome.Message = conflict.Message
 		h.attachState(part, cmd, target, outcome)
 		return nil
 	}
 
-	if cmd.Deadline != "" &&
-		!aggregates.Due(target.State, cmd.Deadline, deadlineTime(h.clock, rec, outcome.RecordedTime)) {
-		outcome.Kind = event.Conflict
-		outcome.Code = wire.CodeNotDue
-		outcome.Message = fmt.Sprintf("the deadline %s of %s is not due", cmd.Deadline, cmd.Stream)
-		return nil
-	}
-
 	// 6. Decide.
-	cmd.RecordedTime = outcome.RecordedTime
-	cmd.Version = target.Version
-	if cmd.Time.IsZero() {
-		cmd.Time = outcome.RecordedTime
-	}
-
-	cmd.Time = cmd.Time.Truncate(time.Microsecond)
+	aggregates.CompleteCommand(cmd, target.Snapshot, outcome.RecordedTime)
 	current := &h.scratch.attempt
 	result := &h.scratch.decision
 	*current = attempt{cmd: cmd, body: body, target: target, transaction: commandType.Transaction}
 
 	var claims []claim
 	err = h.decideWithVariant(part, current)
-	if err == nil && cmd.Deadline != "" {
-		err = checkDeadlineChanges(cmd, target, result)
+	if err == nil && cmd.Deadline != "" && len(result.events) > 0 {
+		err = aggregates.CheckDeadlineChanges(cmd, target.State, result.stateOf(target))
 	}
 	if err == nil && cmd.Boundary != "" {
 		claims, err = part.checkUnique(result.changes)
@@ -364,13 +354,8 @@ func (h *commandHandler) process(
 	outcome.DefaultVariants = part.defaultVariants
 	rejection, rejected := errors.AsType[*event.Rejection](err)
 	switch {
-	// The transaction derived an invalid step or stream ID from the command.
-	case rejected && rejection.Code == wire.CodeInvalid && current.transaction:
+	case rejected && aggregates.KindOf(rejection, current.transaction) == event.Invalid:
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
-	case rejected && (rejection.Code == wire.CodeInvalidDataSubject || rejection.Code == wire.CodeOutsideKey):
-		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
-	case rejected && rejection.Code == wire.CodeStreamTooNew:
-		return invalid(rejection.Code, rejection.Message, nil)
 	case rejected:
 		outcome.Kind = event.Rejected
 		outcome.Code = rejection.Code

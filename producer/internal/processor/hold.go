@@ -47,7 +47,7 @@ func (h *commandHandler) checkHolds(cmd *wire.Command) error {
 			Tenant:    envelope.Tenant,
 			Aggregate: envelope.Aggregate,
 			Stream:    envelope.Stream,
-			Exists:    stream.Version > 0,
+			Exists:    stream.Exists(),
 			Facts:     func() aggregates.Facts { return stream.typ.Facts(envelope.Stream, stream.State) },
 		})
 		if isHeld {

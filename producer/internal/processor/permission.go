@@ -37,7 +37,7 @@ type AuthorizationRequest struct {
 	Tenant    string
 	Aggregate string
 	Stream    event.StreamID
-	// Exists reports whether the stream has events.
+	// Exists reports whether an event has created the stream.
 	Exists bool
 	// Facts computes the facts about the command and the state that it is decided on. Their cost can grow with the
 	// state, and most decisions by role need none of them.
@@ -410,7 +410,7 @@ func (h *commandHandler) callAuthorizer(
 			Tenant:    cmd.Tenant,
 			Aggregate: cmd.Aggregate,
 			Stream:    cmd.Stream,
-			Exists:    stream.Version > 0,
+			Exists:    stream.Exists(),
 			Facts:     facts,
 			Backdated: !cmd.Time.IsZero(),
 			Body:      message,

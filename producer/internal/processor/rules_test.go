@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
@@ -47,13 +48,13 @@ func TestMostEvents(t *testing.T) {
 	l := newTestEnv(t, 1)
 	l.startProcessor()
 	p := l.publisher()
-	if o := l.do(p, command("a", "many"), amount(maxEvents+1)); o.Kind != event.Rejected ||
+	if o := l.do(p, command("a", "many"), amount(aggregates.MaxEvents+1)); o.Kind != event.Rejected ||
 		o.Code != wire.CodeEventTooLarge {
 		t.Errorf("got %s %s, version %d, want Rejected with CodeEventTooLarge", o.Kind, o.Code, o.Version)
 	}
 
-	if o := l.do(p, command("a", "many"), amount(maxEvents)); o.Kind != event.Accepted || o.Version != maxEvents ||
-		len(o.Events) != maxEvents {
+	if o := l.do(p, command("a", "many"), amount(aggregates.MaxEvents)); o.Kind != event.Accepted || o.Version != aggregates.MaxEvents ||
+		len(o.Events) != aggregates.MaxEvents {
 		t.Errorf("got %s %s, version %d, want Accepted with maxEvents events", o.Kind, o.Code, o.Version)
 	}
 }

@@ -101,7 +101,7 @@ func (s *Service) CurrentState(
 	}
 	defer read.End(&err)
 
-	snapshot, readErr := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, readstore.At{})
+	snapshot, readErr := s.existingState(ctx, stream, readstore.At{})
 	if err := s.checkInScope(ctx, stream, scope); err != nil {
 		return aggregates.Snapshot{}, err
 	}
@@ -136,7 +136,7 @@ func (s *Service) StateAt(
 	}
 	defer read.End(&err)
 
-	snapshot, readErr := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, at)
+	snapshot, readErr := s.existingState(ctx, stream, at)
 	if err := s.checkInScope(ctx, stream, scope); err != nil {
 		return aggregates.Snapshot{}, err
 	}
@@ -153,6 +153,18 @@ func (s *Service) StateAt(
 	}
 
 	return snapshot, nil
+}
+
+// existingState is History.State, except that a stream with only refusals is not found.
+func (s *Service) existingState(
+	ctx context.Context, stream reads.Stream, at readstore.At,
+) (aggregates.Snapshot, error) {
+	snapshot, err := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, at)
+	if err == nil && aggregates.IsAbsent(snapshot.State) {
+		return aggregates.Snapshot{}, fmt.Errorf("stream %s/%s: %w", stream.Type.Name, stream.ID, event.ErrNotFound)
+	}
+
+	return snapshot, err
 }
 
 // checkPointInTime verifies that at most one field of the readstore.At is set.

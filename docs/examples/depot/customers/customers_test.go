@@ -93,7 +93,7 @@ var linkedNotes = notes.With(decider.Transaction(func(tx *decider.Tx, cmd *depot
 var plansOfLeavers = make(chan string, 10)
 
 func TestMain(m *testing.M) {
-	billing := reactor.On(func(_ *event.Recorded, e *depotv1.Issued) (event.StreamID, *depotv1.Bill) {
+	billing := reactor.Handle(func(_ *event.Recorded, e *depotv1.Issued) (event.StreamID, *depotv1.Bill) {
 		return event.StreamID(e.Customer), &depotv1.Bill{Cents: e.Cents}
 	})
 	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: authenticate},

@@ -11,7 +11,11 @@ import (
 // Replacements is a reactor that closes a ticket when a new ticket replaces it. It ignores events from before its first
 // start.
 var Replacements = reactor.Spec{Name: "replacements", BeginAt: consumers.End, On: []reactor.Handler{
-	reactor.On(func(_ *event.Recorded, opened *ticketv1.Opened) (event.StreamID, *ticketv1.Close) {
-		return event.StreamID(opened.GetReplaces()), &ticketv1.Close{} // without an ID, nothing is sent
+	reactor.Handle(func(_ *event.Recorded, opened *ticketv1.Opened) (event.StreamID, *ticketv1.Close) {
+		if opened.GetReplaces() == "" {
+			return "", nil // Without a command, nothing is sent.
+		}
+
+		return event.StreamID(opened.GetReplaces()), &ticketv1.Close{}
 	}),
 }}

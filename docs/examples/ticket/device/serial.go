@@ -11,7 +11,7 @@ import (
 var Serial = decider.New[*devicev1.Serial]("serial",
 	decider.Handle(claim, decider.Internal),
 	decider.Apply(func(s *devicev1.Serial, e *devicev1.Claimed) { s.Device = e.Device }),
-	decider.Ignore[*devicev1.Refused]())
+	decider.Refusal[*devicev1.Refused]())
 
 func claim(_ decider.CommandInfo, s *devicev1.Serial, cmd *devicev1.Claim) (decider.Events, error) {
 	switch s.Device {

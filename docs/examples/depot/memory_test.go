@@ -1,0 +1,31 @@
+package depot_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
+	"github.com/cqrsflow/cqrsflow/docs/examples/depot"
+	depotv1 "github.com/cqrsflow/cqrsflow/docs/examples/depot/v1"
+)
+
+func TestAYearOfDispatches(t *testing.T) {
+	start := time.Date(2027, time.January, 1, 9, 0, 0, 0, time.UTC)
+	app := cqrsflowtest.InMemory(t, start, depot.Parts(config)...)
+	app.Send(depot.Parcels, "p-1", &depotv1.Book{Zone: "domestic", PriceCents: 490})
+	app.Send(depot.Parcels, "p-1", &depotv1.Pay{Payment: "pay-1"})
+
+	app.StubJob("dispatch", func(time.Time) {
+		for id, parcel := range app.States(depot.Parcels) {
+			if parcel.Status == "paid" {
+				app.Send(depot.Parcels, id, &depotv1.Dispatch{})
+			}
+		}
+	})
+	app.AdvanceTo(start.AddDate(1, 0, 0))
+
+	require.Equal(t, "dispatched", app.State(depot.Parcels, "p-1").Status)
+	require.Len(t, app.Periods("dispatch"), 365)
+}
