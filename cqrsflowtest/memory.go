@@ -5,7 +5,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -15,13 +14,11 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/inmemory"
 	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // Memory is an application that runs in the memory of one test, with a clock of its own. It decides commands by the
@@ -38,12 +35,12 @@ type Memory struct {
 	program *program.Program
 	runtime *inmemory.Runtime
 	// sent counts the commands, for their IDs.
-	sent int
+	sent   int
+	caller caller
 
 	events   []*event.Recorded
 	byStream map[event.Address][]*event.Recorded
 	stubs    []stub
-	isInStub bool
 	// seenJobs contains the latest result of DeadJobs.
 	seenJobs []DeadJob
 }
@@ -65,6 +62,7 @@ func InMemory(t testing.TB, start time.Time, parts ...cqrsflow.Part) *Memory {
 	}
 
 	m := &Memory{t: t, program: prog, byStream: map[event.Address][]*event.Recorded{}}
+	m.caller.accepted = map[claim]bool{}
 	cfg := prog.InMemory()
 	cfg.Start = start
 	cfg.OnEvent = m.record
@@ -72,8 +70,8 @@ func InMemory(t testing.TB, start time.Time, parts ...cqrsflow.Part) *Memory {
 	m.runtime = inmemory.New(cfg)
 	t.Cleanup(m.reportDeadJobs)
 	for _, s := range program.Items[program.Schedule](prog) {
-		if result := m.send(s.Type, event.StreamID(s.Name), s.Define, nil); result.Err != nil {
-			t.Fatal("cqrsflowtest: ", result.Err)
+		if err := m.send(s.Type, event.StreamID(s.Name), s.Define, nil); err != nil {
+			t.Fatal("cqrsflowtest: ", err)
 		}
 	}
 
@@ -98,67 +96,17 @@ func (m *Memory) Advance(d time.Duration) {
 // AdvanceTo moves the clock forward to t. On the way, it stops at each deadline and each period, also at those at t, so
 // their commands are decided on time.
 func (m *Memory) AdvanceTo(t time.Time) {
-	m.t.Helper()
 	if t.Before(m.Now()) {
+		m.t.Helper()
 		m.t.Fatalf("cqrsflowtest: cannot move the time back from %v to %v", m.Now(), t)
 	}
-	if m.isInStub {
+	if m.caller.stub != "" {
+		m.t.Helper()
 		m.t.Fatal("cqrsflowtest: a stub cannot move the time")
 	}
 
 	m.runtime.AdvanceTo(t)
 }
-
-// SendOption modifies a command of [Memory.Send] or [Memory.Try].
-type SendOption struct{ apply func(*wire.Command) }
-
-// ByUser gives a command the principal of a user, instead of "service:app". No policy is checked.
-func ByUser(id string) SendOption {
-	user := principal.Principal{Kind: principal.User, ID: id}
-	return SendOption{func(c *wire.Command) { c.Principal = user.String() }}
-}
-
-// EffectiveAt sets the effective time of a command, like producer.WithTime.
-func EffectiveAt(t time.Time) SendOption {
-	return SendOption{func(c *wire.Command) { c.Time = t.UTC() }}
-}
-
-// Send sends a command or a transaction, and runs its saga. It fails the test unless the command is accepted.
-func (m *Memory) Send[S proto.Message](
-	aggregate *decider.Aggregate[S], id event.StreamID, command proto.Message, options ...SendOption,
-) {
-	if err := m.Try(aggregate, id, command, options...); err != nil {
-		m.t.Helper()
-		m.t.Fatalf("cqrsflowtest: %v%s", err, stackOf(err))
-	}
-}
-
-// Try is like [Memory.Send], but returns an error if the command is refused. As with producer.Client.Do, the error
-// wraps an [*event.Rejection], or [event.ErrInternal] if a handler has failed.
-func (m *Memory) Try[S proto.Message](
-	aggregate *decider.Aggregate[S], id event.StreamID, command proto.Message, options ...SendOption,
-) error {
-	if err := m.send(m.typeOf(aggregate.Name()), id, command, options).Err; err != nil {
-		return fmt.Errorf("%s of %s/%s: %w", codec.Name(command), aggregate.Name(), id, err)
-	}
-
-	return nil
-}
-
-func (m *Memory) send(
-	typ *aggregates.Type, name event.StreamID, body proto.Message, options []SendOption,
-) inmemory.Result {
-	m.sent++
-	command := wire.Command{ID: "command-" + strconv.Itoa(m.sent), Type: codec.Name(body), Principal: appPrincipal}
-	command.SendTo(m.addressOf(typ, name), typ.Keyed)
-	for _, option := range options {
-		option.apply(&command)
-	}
-
-	return m.runtime.Send(command, body)
-}
-
-var appPrincipal = principal.Principal{Kind: principal.Service, ID: wire.AppService}.String()
 
 // typeOf returns an aggregate type as the application has it, which may be with more options than the test's variable.
 func (m *Memory) typeOf(name string) *aggregates.Type {

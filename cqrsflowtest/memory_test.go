@@ -37,7 +37,8 @@ func newBank(t testing.TB, more ...cqrsflow.Part) *cqrsflowtest.Memory {
 	letters := subscriber.Spec{Name: "letters", BeginAt: consumers.End, On: []subscriber.Handler{
 		subscriber.On(func(context.Context, *event.Recorded, *lendingv1.Reminded) error { panic("called") }),
 	}}
-	bank := cqrsflowtest.InMemory(t, fifth, slices.Concat(lending.Parts(), more, []cqrsflow.Part{subscriber.Part(letters)})...)
+	parts := append(lending.Parts(), subscriber.Part(letters))
+	bank := cqrsflowtest.InMemory(t, fifth, append(parts, more...)...)
 	bank.Send(lending.Accounts, "a", &lendingv1.Open{Iban: "DE-a"})
 	bank.Send(lending.Accounts, "a", &lendingv1.Book{Cents: 250})
 	return bank
@@ -156,8 +157,10 @@ func TestMemoryShowsDeadJobs(t *testing.T) {
 	assert.ErrorContains(t, jobs[3].Err, "an earlier event of the stream is a dead job")
 }
 
+type reviewFunc = func(decider.CommandInfo, *lendingv1.Loan) (decider.Events, error)
+
 // loansWith returns an application whose loans have another handler for their monthly deadline.
-func loansWith(t testing.TB, review func(decider.CommandInfo, *lendingv1.Loan) (decider.Events, error)) *cqrsflowtest.Memory {
+func loansWith(t testing.TB, review reviewFunc) *cqrsflowtest.Memory {
 	loans := lending.Loans.With(decider.Handle(
 		func(c decider.CommandInfo, s *lendingv1.Loan, _ *lendingv1.Review) (decider.Events, error) {
 			return review(c, s)
@@ -171,7 +174,7 @@ func loansWith(t testing.TB, review func(decider.CommandInfo, *lendingv1.Loan) (
 
 func TestMemoryShowsDeadlinesThatStayDue(t *testing.T) {
 	t.Parallel()
-	for want, review := range map[string]func(decider.CommandInfo, *lendingv1.Loan) (decider.Events, error){
+	for want, review := range map[string]reviewFunc{
 		"it has no events": func(decider.CommandInfo, *lendingv1.Loan) (decider.Events, error) { return nil, nil },
 		"panicked":         func(decider.CommandInfo, *lendingv1.Loan) (decider.Events, error) { panic("a bug") },
 		"deadline_unchanged": func(_ decider.CommandInfo, s *lendingv1.Loan) (decider.Events, error) {
@@ -226,7 +229,12 @@ func TestMemoryCallsStubsOnTime(t *testing.T) {
 			bank.Send(lending.Accounts, id, &lendingv1.Book{Cents: 1})
 		}
 	})
-	bank.Stub("letters", func(*event.Recorded) { bank.Send(lending.Accounts, "a", &lendingv1.Book{Cents: 1000}) })
+	bank.Stub("letters", func(*event.Recorded, *lendingv1.Reminded) { t.Error("the stub has been replaced") })
+	bank.Stub("letters", func(*event.Recorded, *lendingv1.Reminded) {
+		for range 2 {
+			bank.Send(lending.Accounts, "a", &lendingv1.Book{Cents: 1000}, cqrsflowtest.WithIdempotencyKey("payment"))
+		}
+	})
 
 	bank.Send(lending.Loans, "l", &lendingv1.Grant{Account: "a", Instalment: 300, Months: 2})
 	bank.AdvanceTo(fifth.AddDate(0, 2, 0))
@@ -234,7 +242,8 @@ func TestMemoryCallsStubsOnTime(t *testing.T) {
 	assert.Equal(t, []string{
 		"1994-01-30 Booked", "1994-02-05 Bounced", "1994-02-15 Booked", "1994-02-27 Booked", "1994-03-05 Booked",
 	}, describe(bank.Events(lending.Accounts, "a")[2:]))
-	assert.Equal(t, "[1994-01-31 00:00:00 +0900 JST 1994-02-28 00:00:00 +0900 JST]", fmt.Sprint(bank.Periods("interest")))
+	assert.Equal(t, "[1994-01-31 00:00:00 +0900 JST 1994-02-28 00:00:00 +0900 JST]",
+		fmt.Sprint(bank.Periods("interest")))
 	assert.Len(t, bank.Periods("report"), 8)
 }
 
@@ -271,8 +280,18 @@ func TestMemoryFailsTheTest(t *testing.T) {
 			bank.Send(lending.Accounts, "a", &lendingv1.Book{Cents: -999})
 		},
 		"a stub cannot move the time": func(bank *cqrsflowtest.Memory) {
-			bank.Stub("letters", func(*event.Recorded) { bank.Advance(time.Hour) })
+			bank.Stub("letters", func(*event.Recorded, *lendingv1.Reminded) { bank.Advance(time.Hour) })
 			bank.Send(lending.Loans, "l", &lendingv1.Remind{})
+		},
+		"this call of letters has already sent a command to the stream": func(bank *cqrsflowtest.Memory) {
+			bank.Stub("letters", func(*event.Recorded, *lendingv1.Reminded) {
+				bank.Send(lending.Accounts, "a", &lendingv1.Book{Cents: 1})
+				bank.Send(lending.Accounts, "a", &lendingv1.Book{Cents: 2})
+			})
+			bank.Send(lending.Loans, "l", &lendingv1.Remind{})
+		},
+		"letters has no handler for lending.v1.Booked": func(bank *cqrsflowtest.Memory) {
+			bank.Stub("letters", func(*event.Recorded, *lendingv1.Booked) {})
 		},
 		"there is no account b":           func(bank *cqrsflowtest.Memory) { bank.State(lending.Accounts, "b") },
 		"as TENANT/ID":                    func(bank *cqrsflowtest.Memory) { bank.State(lending.Accounts, "acme/a") },

@@ -2,26 +2,33 @@ package cqrsflowtest
 
 import (
 	"slices"
+	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	schedulev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/schedule/v1"
 )
 
-// stub stands in for a subscriber.
+// stub stands in for the handler of a subscriber.
 type stub struct {
-	wants func(*event.Envelope) bool
-	call  func(*event.Recorded)
+	subscriber, eventType string
+	wants                 func(*event.Envelope) bool
+	call                  func(*event.Recorded)
 }
 
 // deliver implements inmemory.Config.Deliver.
 func (m *Memory) deliver(e *event.Recorded) {
-	m.isInStub = true
-	defer func() { m.isInStub = false }()
+	outer := m.caller
+	defer func() { m.caller = outer }()
 	for _, s := range m.stubs {
-		if s.wants(&e.Envelope) {
+		if s.eventType == e.Type && s.wants(&e.Envelope) {
+			m.caller = caller{stub: s.subscriber, accepted: map[claim]bool{}}
 			s.call(e)
 		}
 	}
@@ -29,67 +36,79 @@ func (m *Memory) deliver(e *event.Recorded) {
 
 // Delivered returns the events that the subscriber with a name would have got so far, in order. The caller must not
 // modify them.
-func (m *Memory) Delivered(subscriber string) []*event.Recorded {
+func (m *Memory) Delivered(name string) []*event.Recorded {
 	m.t.Helper()
-	wants := m.selectorOf(subscriber)
+	wants := m.selectorOf(name)
 	return slices.DeleteFunc(m.AllEvents(), func(e *event.Recorded) bool { return !wants(&e.Envelope) })
 }
 
-// Stub calls f in place of the subscriber with a name, for each later event that this subscriber would get. f can
-// send the commands that the subscriber would send, such as the result of a payment. It is called at the time of the
-// event, after the reactors have finished.
-func (m *Memory) Stub(subscriber string, f func(e *event.Recorded)) {
+// Stub calls f in place of the named subscriber's handler for events of the type E, from now on. It replaces an earlier
+// stub for that handler. f can send the commands that the handler would send, such as the result of a payment. It is
+// called at the time of the event, after the reactors have finished.
+//
+// Like the handler, a call of f can send only one command to each stream, unless it uses [WithIdempotencyKey].
+func (m *Memory) Stub[E proto.Message](name string, f func(e *event.Recorded, body E)) {
 	m.t.Helper()
-	m.stubs = append(m.stubs, stub{wants: m.selectorOf(subscriber), call: f})
+	added := stub{subscriber: name, eventType: codec.NameOf[E](), wants: m.selectorOf(name)}
+	added.call = func(e *event.Recorded) { f(e, e.Body.(E)) }
+	isHandler := func(h subscriber.Handler) bool { return h.Event == added.eventType }
+	if !slices.ContainsFunc(m.subscriberNamed(name).On, isHandler) {
+		m.t.Fatalf("cqrsflowtest: the subscriber %s has no handler for %s", name, added.eventType)
+	}
+
+	isReplaced := func(s stub) bool { return s.subscriber == name && s.eventType == added.eventType }
+	m.stubs = append(slices.DeleteFunc(slices.Clone(m.stubs), isReplaced), added)
 }
 
 // Periods returns the periods for which the job of the schedule with a name would have run so far, in the zone of that
 // schedule.
-func (m *Memory) Periods(schedule string) (periods []time.Time) {
+func (m *Memory) Periods(name string) (periods []time.Time) {
 	m.t.Helper()
-	periodOf := m.periodsOf(schedule)
-	for _, e := range m.Delivered(schedule) {
-		periods = append(periods, periodOf(e))
+	zone := m.scheduleNamed(name).Zone
+	for _, e := range m.Delivered(name) {
+		periods = append(periods, e.Body.(*schedulev1.Ticked).Period.AsTime().In(zone))
 	}
 
 	return periods
 }
 
-// StubJob calls f in place of the job of the schedule with a name, at each later period. f can read [Memory.States],
-// and send commands.
-func (m *Memory) StubJob(schedule string, f func(period time.Time)) {
+// StubJob is like [Memory.Stub] for the job of the schedule with a name. f can read [Memory.States].
+func (m *Memory) StubJob(name string, f func(period time.Time)) {
 	m.t.Helper()
-	periodOf := m.periodsOf(schedule)
-	m.Stub(schedule, func(e *event.Recorded) { f(periodOf(e)) })
+	zone := m.scheduleNamed(name).Zone
+	m.Stub(name, func(_ *event.Recorded, ticked *schedulev1.Ticked) { f(ticked.Period.AsTime().In(zone)) })
 }
 
 func (m *Memory) selectorOf(name string) func(*event.Envelope) bool {
 	m.t.Helper()
-	var names []string
-	for _, s := range m.program.Subscribers {
-		if s.Name == name {
-			return consumerserver.Selector(s.Projection.Wants, s.Projection.Filter)
-		}
-
-		names = append(names, s.Name)
-	}
-
-	m.t.Fatalf("cqrsflowtest: the parts have no subscriber %q; they have %q", name, names)
-	return nil
+	projection := m.subscriberNamed(name).Projection
+	return consumerserver.Selector(projection.Wants, projection.Filter)
 }
 
-// periodsOf returns a function that returns the period of an event that the job of a schedule gets.
-func (m *Memory) periodsOf(name string) func(*event.Recorded) time.Time {
+func (m *Memory) subscriberNamed(name string) consumerserver.Subscriber {
 	m.t.Helper()
-	var names []string
-	for _, s := range program.Items[program.Schedule](m.program) {
-		if s.Name == name {
-			return func(e *event.Recorded) time.Time { return e.Body.(*schedulev1.Ticked).Period.AsTime().In(s.Zone) }
-		}
+	subscribers := m.program.Subscribers
+	return find(m.t, "subscriber", name, subscribers, func(s consumerserver.Subscriber) string { return s.Name })
+}
 
-		names = append(names, s.Name)
+func (m *Memory) scheduleNamed(name string) program.Schedule {
+	m.t.Helper()
+	schedules := program.Items[program.Schedule](m.program)
+	return find(m.t, "schedule", name, schedules, func(s program.Schedule) string { return s.Name })
+}
+
+// find returns the part with a name, or fails the test.
+func find[P any](t testing.TB, kind, name string, parts []P, nameOf func(P) string) P {
+	t.Helper()
+	var names []string
+	for _, part := range parts {
+		names = append(names, nameOf(part))
 	}
 
-	m.t.Fatalf("cqrsflowtest: the parts have no schedule %q; they have %q", name, names)
-	return nil
+	index := slices.Index(names, name)
+	if index < 0 {
+		t.Fatalf("cqrsflowtest: the parts have no %s %q; they have %q", kind, name, names)
+	}
+
+	return parts[index]
 }

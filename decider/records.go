@@ -12,12 +12,12 @@ import (
 //
 //	_, err := Concerts.Do(tx, concert, &bookingv1.SeatsReleased{Seats: 2})
 //
-// The event still needs [Apply] or [Ignore]. Like the command of any step, it must satisfy the validation rules of its
-// schema, and is rejected if the stream has been deleted.
+// The event still needs [Apply], [Ignore] or [Refusal]. Like the command of any step, it must satisfy the validation
+// rules of its schema, and is rejected if the stream has been deleted.
 //
 // If the stream does not exist, the step is rejected with the code "stream_missing", so that a mistyped ID creates no
 // stream. For the first event of a stream, add the option [Creates]. In an aggregate with [NoCreationEvent], any event
-// can be the first.
+// can be the first, and so can a [Refusal] in any aggregate.
 func Records[E proto.Message](options ...CommandOption) Option {
 	return optionFunc(func(d *definition) {
 		var e E
@@ -39,7 +39,7 @@ var Creates CommandOption = commandOptionFunc(func(h *handler) { h.creates = tru
 // recordingHandler returns the handler of a step of Records.
 func (d *definition) recordingHandler(creates bool) func(c CommandInfo, state, e any) (Events, error) {
 	return func(c CommandInfo, _, e any) (Events, error) {
-		mayBeFirst := creates || d.typ.NoCreationEvent
+		mayBeFirst := creates || d.typ.NoCreationEvent || d.events[nameOf(e)].refusal
 		switch {
 		case c.Version > 0 && creates:
 			return nil, event.Reject(wire.CodeStreamExists, "the %s %s already exists", d.typ.Name, c.Stream)

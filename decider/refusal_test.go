@@ -1,6 +1,7 @@
 package decider_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -27,7 +28,8 @@ func TestARefusalCreatesNoStream(t *testing.T) {
 		When(&lendingv1.Open{Iban: "DE-a"}).ThenRejected("account_exists")
 
 	// A stream can exist with an empty state, and a refusal does not end that.
-	decidertest.NewStreams(t, lending.Accounts).Given(lending.Accounts, "a", &lendingv1.Relayed{}, &lendingv1.Bounced{}).
+	decidertest.NewStreams(t, lending.Accounts).
+		Given(lending.Accounts, "a", &lendingv1.Relayed{}, &lendingv1.Bounced{}).
 		When(lending.Accounts, "a", &lendingv1.Open{Iban: "DE-a"}).ThenRejected("account_exists")
 }
 
@@ -45,7 +47,8 @@ func TestATransactionSeesNoStreamAfterARefusal(t *testing.T) {
 		return nil
 	}))
 
-	decidertest.NewStreams(t, accounts).Given(accounts, "a", &lendingv1.Bounced{}).Do(accounts, "a", &lendingv1.Transfer{})
+	decidertest.NewStreams(t, accounts).Given(accounts, "a", &lendingv1.Bounced{}).
+		Do(accounts, "a", &lendingv1.Transfer{})
 	assert.Equal(t, []event.Version{0, 0, 2}, versions)
 }
 
@@ -68,4 +71,27 @@ func TestThePersonalDataOfARefusalIsErased(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, events, 1)
 	assert.True(t, aggregates.IsAbsent(typ.Evolve(state, events...)), "an erasure creates no stream")
+}
+
+func TestAnErasureDoesNotChangeWhetherAStreamExists(t *testing.T) {
+	var versions []event.Version
+	guests := hotel.Guests.With(decider.Refusal[*hotelv1.Noted](),
+		decider.Handle(func(c decider.CommandInfo, _ *hotelv1.Guest, _ *hotelv1.Note) (decider.Events, error) {
+			versions = append(versions, c.Version)
+			return nil, nil
+		}))
+
+	decidertest.NewStreams(t, guests).Given(guests, "g-1", &hotelv1.Noted{}).Do(guests, "g-1", &hotelv1.Note{Text: "a"})
+	assert.Equal(t, []event.Version{0}, slices.Compact(versions))
+}
+
+func TestAStepRecordsARefusalOfAMissingStream(t *testing.T) {
+	accounts := lending.Accounts.With(decider.Records[*lendingv1.Bounced](),
+		decider.Transaction(func(tx *decider.Tx, _ *lendingv1.Transfer) error {
+			_, err := lending.Accounts.Do(tx, tx.Stream, &lendingv1.Bounced{})
+			return err
+		}))
+
+	decidertest.NewStreams(t, accounts).When(accounts, "a", &lendingv1.Transfer{}).
+		Then(decidertest.In(accounts, "a", &lendingv1.Bounced{}))
 }

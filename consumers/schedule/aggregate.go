@@ -53,7 +53,8 @@ func define(c decider.CommandInfo, s *schedulev1.Schedule, cmd *schedulev1.Defin
 		from = s.Latest.AsTime()
 	}
 
-	return decider.Events{&schedulev1.Defined{Cron: cmd.Cron, Zone: cmd.Zone, Next: timestampOf(times.after(from))}}, nil
+	next := timestampOf(times.after(from))
+	return decider.Events{&schedulev1.Defined{Cron: cmd.Cron, Zone: cmd.Zone, Next: next}}, nil
 }
 
 // maxTicks limits the periods that one command records. A deadline sends about one command a second.

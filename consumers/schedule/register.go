@@ -119,7 +119,8 @@ func (r *registrar) register(ctx context.Context) error {
 		})
 	}
 	for _, s := range r.schedules {
-		send(event.StreamID(s.Name), s.Define, func(state *schedulev1.Schedule) bool { return isDefined(state, s.Define) })
+		isDone := func(state *schedulev1.Schedule) bool { return isDefined(state, s.Define) }
+		send(event.StreamID(s.Name), s.Define, isDone)
 	}
 
 	for _, id := range r.removed {

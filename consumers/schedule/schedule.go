@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -31,8 +32,8 @@ import (
 
 // Spec specifies a schedule. Name, Cron, Zone and Run are required.
 type Spec struct {
-	// Name identifies the schedule and its job: lower case letters, digits and underscores. The periods and the progress
-	// are stored under this name, so it must not change. To end a schedule, name it in cqrsflow.Removed.
+	// Name identifies the schedule and its job: lower case letters, digits and underscores. The periods and the
+	// progress are stored under this name, so it must not change. To end a schedule, name it in cqrsflow.Removed.
 	Name string
 	// Cron has the five fields minute, hour, day of the month, month and day of the week, such as "30 2 * * MON-FRI". A
 	// day can also be L for the last day of the month, or FRI#3 for the third Friday. If both days are restricted, a
@@ -48,10 +49,11 @@ type Spec struct {
 	// Run is the job. period is the time at which it was to run, in the Zone, and may be long ago. The job acts as the
 	// service "app", without a tenant: select one with principal.WithTenant.
 	//
-	// If Run fails, or its process ends, it is called again for the same period. A command that is sent with ctx has the
-	// period as its effective time, and takes effect once for each period and stream. If an earlier call has had a
-	// command accepted by that stream, the new one counts as its repetition, even if it differs. So each further command
-	// to the same stream needs a producer.WithIdempotencyKey, which only distinguishes the commands of one period.
+	// If Run fails, or its process ends, it is called again for the same period. A command that is sent with ctx has
+	// the period as its effective time, and takes effect once for each period and stream. If an earlier call has had a
+	// command accepted by that stream, the new one counts as its repetition, even if it differs. So each further
+	// command to the same stream needs a producer.WithIdempotencyKey, which only distinguishes the commands of one
+	// period.
 	//
 	// Run may skip a stream that rejects its command. It must not compensate for that, because a later call can get the
 	// command accepted. Package consumers describes the errors that have a special meaning.
@@ -75,7 +77,8 @@ func Part(spec Spec) cqrsflow.Part {
 		err = errors.New("it has no function Run")
 	}
 	if err != nil {
-		return program.PartOf(program.Entry{Err: fmt.Errorf("%w: the schedule %s: %w", event.ErrConfig, spec.Name, err)})
+		err = fmt.Errorf("%w: the schedule %s: %w", event.ErrConfig, spec.Name, err)
+		return program.PartOf(program.Entry{Err: err})
 	}
 
 	item := program.Schedule{
@@ -92,7 +95,17 @@ func Part(spec Spec) cqrsflow.Part {
 		On:       []subscriber.Handler{subscriber.On(job{Spec: spec, zone: times.zone}.run)},
 	}
 	entry := program.Entry{Subscriber: &subscribed, OnlyStream: event.StreamID(spec.Name)}
-	return program.WithEntry(program.ItemPart(feature(), item, nil), entry)
+	return program.WithEntry(program.ItemPart(feature(), item, spec.checkNotRemoved), entry)
+}
+
+// checkNotRemoved keeps a process from both starting and stopping the schedule.
+func (s Spec) checkNotRemoved(prog *program.Program) error {
+	if slices.Contains(prog.Removed, s.Name) {
+		return fmt.Errorf("%w: the schedule %s is also named in cqrsflow.Removed: delete one of the two",
+			event.ErrConfig, s.Name)
+	}
+
+	return nil
 }
 
 // feature returns what all schedules of an application share.

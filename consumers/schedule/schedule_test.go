@@ -23,18 +23,18 @@ func TestAnInvalidSpecIsRefused(t *testing.T) {
 	valid := Spec{Name: "fees", Cron: "@daily", Zone: "UTC"}
 	valid.Run = func(context.Context, *cqrsflow.App, time.Time) error { return nil }
 	for want, change := range map[string]func(*Spec){
-		`its Zone is ""`:         func(s *Spec) { s.Zone = "" },
-		`its Zone is "Local"`:    func(s *Spec) { s.Zone = "Local" },
-		`its Zone is "Berlin"`:   func(s *Spec) { s.Zone = "Berlin" },
-		`its Cron is ""`:         func(s *Spec) { s.Cron = "" },
-		`"0 0 2 * * *"; it must`: func(s *Spec) { s.Cron = "0 0 2 * * *" },
-		`"0 24 * * *"; it must`:  func(s *Spec) { s.Cron = "0 24 * * *" },
-		`"@every 1h"; it must`:   func(s *Spec) { s.Cron = "@every 1h" },
-		`"TZ=UTC @daily"; it`:    func(s *Spec) { s.Cron = "TZ=UTC @daily" },
-		"matches no date":        func(s *Spec) { s.Cron = "0 0 30 2 *" },
-		"no function Run":        func(s *Spec) { s.Run = nil },
-		"Monthly fees":           func(s *Spec) { s.Name = "Monthly fees" },
-		"needs another name":     func(s *Spec) { s.Name = "saga" },
+		`its Zone is ""`:       func(s *Spec) { s.Zone = "" },
+		`its Zone is "Local"`:  func(s *Spec) { s.Zone = "Local" },
+		`its Zone is "Berlin"`: func(s *Spec) { s.Zone = "Berlin" },
+		`its Cron is ""`:       func(s *Spec) { s.Cron = "" },
+		"exactly 5 fields":     func(s *Spec) { s.Cron = "0 0 2 * * *" },
+		"above maximum (23)":   func(s *Spec) { s.Cron = "0 24 * * *" },
+		`"@every 1h"; it must`: func(s *Spec) { s.Cron = "@every 1h" },
+		`"TZ=UTC @daily"; it`:  func(s *Spec) { s.Cron = "TZ=UTC @daily" },
+		"matches no date":      func(s *Spec) { s.Cron = "0 0 30 2 *" },
+		"no function Run":      func(s *Spec) { s.Run = nil },
+		"Monthly fees":         func(s *Spec) { s.Name = "Monthly fees" },
+		"needs another name":   func(s *Spec) { s.Name = "saga" },
 	} {
 		invalid := valid
 		change(&invalid)
@@ -45,6 +45,8 @@ func TestAnInvalidSpecIsRefused(t *testing.T) {
 
 	_, err := program.New(append(lending.Parts(), Part(valid))...)
 	require.NoError(t, err)
+	_, err = program.New(append(lending.Parts(), Part(valid), cqrsflow.Removed("fees"))...)
+	assert.ErrorContains(t, err, "also named in cqrsflow.Removed")
 }
 
 // march returns a time in March 2027.
@@ -57,7 +59,8 @@ func at(now *timestamppb.Timestamp, body proto.Message) decidertest.Command {
 }
 
 func TestNoPeriodIsLostOrRepeated(t *testing.T) {
-	atTwo, atOne := &schedulev1.Define{Cron: "0 2 * * *", Zone: "UTC"}, &schedulev1.Define{Cron: "0 1,2 * * *", Zone: "UTC"}
+	atTwo := &schedulev1.Define{Cron: "0 2 * * *", Zone: "UTC"}
+	atOne := &schedulev1.Define{Cron: "0 1,2 * * *", Zone: "UTC"}
 	defined := decidertest.Given(t, aggregate).WhenCommand(at(march(1, 12), atTwo)).
 		Then(&schedulev1.Defined{Cron: atTwo.Cron, Zone: "UTC", Next: march(2, 2)})
 
@@ -73,7 +76,8 @@ func TestNoPeriodIsLostOrRepeated(t *testing.T) {
 	ticked.WhenCommand(late).Then(&schedulev1.Defined{Cron: atOne.Cron, Zone: "UTC", Next: march(4, 1)})
 
 	ticked.WhenCommand(at(march(3, 12), &schedulev1.Stop{})).Then(&schedulev1.Stopped{}).
-		WhenCommand(at(march(20, 12), atTwo)).Then(&schedulev1.Defined{Cron: atTwo.Cron, Zone: "UTC", Next: march(21, 2)})
+		WhenCommand(at(march(20, 12), atTwo)).
+		Then(&schedulev1.Defined{Cron: atTwo.Cron, Zone: "UTC", Next: march(21, 2)})
 	decidertest.Given(t, aggregate).When(&schedulev1.Stop{}).Then()
 }
 

@@ -29,15 +29,15 @@ func parseTimes(expression, zoneName string) (times, error) {
 			zoneName)
 	}
 
-	const want = `it must have five fields, such as "30 2 * * *" for 02:30 on each day`
+	const example = `"30 2 * * *" means 02:30 on each day`
 	parsed, err := parser.Parse(expression)
 	if err != nil {
-		return times{}, fmt.Errorf("its Cron is %q; %s: %w", expression, want, err)
+		return times{}, fmt.Errorf("its Cron is %q: %w; for example, %s", expression, err, example)
 	}
 
 	spec, hasFields := parsed.(*cron.SpecSchedule)
 	if !hasFields || strings.Contains(expression, "TZ=") {
-		return times{}, fmt.Errorf("its Cron is %q; %s", expression, want)
+		return times{}, fmt.Errorf("its Cron is %q; it must have five fields: %s", expression, example)
 	}
 
 	wall := *spec

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -26,19 +27,19 @@ func periods(t *testing.T, expression, zone, after string, count int) (texts []s
 
 func TestPeriods(t *testing.T) {
 	for _, test := range []struct {
-		name, expression, after string
-		want                    []string
+		name, expression, after, want string
 	}{
-		{"a skipped time", "30 2 * * *", "2027-03-27T12:00:00Z", []string{"2027-03-28 03:00 +02", "2027-03-29 02:30 +02"}},
-		{"a repeated time", "30 2 * * *", "2027-10-30T12:00:00Z", []string{"2027-10-31 02:30 +02", "2027-11-01 02:30 +01"}},
-		{"from the repeated hour", "30 2 * * *", "2027-10-31T01:10:00Z", []string{"2027-11-01 02:30 +01"}},
-		{"hourly in spring", "30 * * * *", "2027-03-28T00:00:00Z", []string{"2027-03-28 01:30 +01", "2027-03-28 03:30 +02"}},
-		{"hourly in autumn", "30 * * * *", "2027-10-31T00:00:00Z", []string{"2027-10-31 02:30 +02", "2027-10-31 02:30 +01"}},
-		{"the last day", "0 0 L * *", "2028-02-01T00:00:00Z", []string{"2028-02-29 00:00 +01", "2028-03-31 00:00 +02"}},
-		{"either day", "0 9 1 * MON", "2027-03-30T00:00:00Z", []string{"2027-04-01 09:00 +02", "2027-04-05 09:00 +02"}},
-		{"eight years", "0 0 29 2 *", "2096-03-01T00:00:00Z", []string{"2104-02-29 00:00 +01"}},
+		{"a skipped time", "30 2 * * *", "2027-03-27T12:00:00Z", "2027-03-28 03:00 +02, 2027-03-29 02:30 +02"},
+		{"a repeated time", "30 2 * * *", "2027-10-30T12:00:00Z", "2027-10-31 02:30 +02, 2027-11-01 02:30 +01"},
+		{"from the repeated hour", "30 2 * * *", "2027-10-31T01:10:00Z", "2027-11-01 02:30 +01"},
+		{"hourly in spring", "30 * * * *", "2027-03-28T00:00:00Z", "2027-03-28 01:30 +01, 2027-03-28 03:30 +02"},
+		{"hourly in autumn", "30 * * * *", "2027-10-31T00:00:00Z", "2027-10-31 02:30 +02, 2027-10-31 02:30 +01"},
+		{"the last day", "0 0 L * *", "2028-02-01T00:00:00Z", "2028-02-29 00:00 +01, 2028-03-31 00:00 +02"},
+		{"either day", "0 9 1 * MON", "2027-03-30T00:00:00Z", "2027-04-01 09:00 +02, 2027-04-05 09:00 +02"},
+		{"eight years", "0 0 29 2 *", "2096-03-01T00:00:00Z", "2104-02-29 00:00 +01"},
 	} {
-		assert.Equal(t, test.want, periods(t, test.expression, "Europe/Berlin", test.after, len(test.want)), test.name)
+		want := strings.Split(test.want, ", ")
+		assert.Equal(t, want, periods(t, test.expression, "Europe/Berlin", test.after, len(want)), test.name)
 	}
 }
 
@@ -48,8 +49,8 @@ func TestADailyJobRunsOnceOnEachDay(t *testing.T) {
 		"Europe/Berlin", "America/Santiago", "America/Havana", "Australia/Lord_Howe", "Antarctica/Troll",
 		"Africa/Casablanca", "Pacific/Kiritimati", "UTC",
 	} {
-		for _, expression := range []string{"0 0 * * *", "30 0 * * *", "0 1 * * *", "15 2 * * *", "0 3 * * *", "59 23 * * *"} {
-			times, err := parseTimes(expression, zone)
+		for _, expression := range []string{"0 0", "30 0", "0 1", "15 2", "0 3", "59 23"} {
+			times, err := parseTimes(expression+" * * *", zone)
 			require.NoError(t, err)
 
 			period := times.after(time.Date(2036, time.January, 1, 12, 0, 0, 0, time.UTC))

@@ -75,7 +75,8 @@ func TestRetentionDoesNotDependOnTheView(t *testing.T) {
 	}))
 	s := newErasureSystem(t)
 	s.restart(t, nil, cqrsflow.Tenants(),
-		cqrsflow.Aggregate(bookings, cqrsflow.List(), cqrsflow.Deadline("anonymize_at", &hotelv1.Anonymize{}, cqrsflow.DueTime)))
+		cqrsflow.Aggregate(bookings, cqrsflow.List(),
+			cqrsflow.Deadline("anonymize_at", &hotelv1.Anonymize{}, cqrsflow.DueTime)))
 	acme := principal.WithTenant(t.Context(), "acme")
 	var after query.Option
 	for guest, due := range map[string]time.Duration{"later": time.Hour, "hidden": -time.Hour, "visible": -time.Hour} {

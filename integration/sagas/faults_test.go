@@ -57,7 +57,8 @@ func TestARefusalCreatesNoStream(t *testing.T) {
 	require.ErrorIs(t, err, event.ErrNotFound)
 
 	yesterday := cqrsflowtest.Now(t).Add(-day)
-	opened := in.send(lending.Accounts, "a", &lendingv1.Open{Iban: "DE-a"}, producer.IfVersion(0), producer.WithTime(yesterday))
+	opened := in.send(lending.Accounts, "a", &lendingv1.Open{Iban: "DE-a"},
+		producer.IfVersion(0), producer.WithTime(yesterday))
 	row, err := accounts.State(in.ctx, "a", query.After(opened.Position), query.EffectiveAt(yesterday))
 	require.NoError(t, err, "the refusal is later, but is not the event that creates the stream")
 	assert.Equal(t, "DE-a", row.State.Iban)

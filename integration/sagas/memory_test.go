@@ -44,7 +44,8 @@ func drawCommand(t *rapid.T, step int) command {
 	cents := rapid.Int64Range(-100, 300).Draw(t, "cents")
 	if step%grantEvery == 1 {
 		return command{event.StreamID(rapid.SampledFrom([]string{"k", "l", "m"}).Draw(t, "loan")), &lendingv1.Grant{
-			Account: accounts.Draw(t, "account"), Instalment: max(cents, 1), Months: rapid.Int32Range(0, 2).Draw(t, "months"),
+			Account: accounts.Draw(t, "account"), Instalment: max(cents, 1),
+			Months: rapid.Int32Range(0, 2).Draw(t, "months"),
 		}}
 	}
 

@@ -56,8 +56,7 @@ func (b *bank) setClock(count int) {
 func (b *bank) start() {
 	b.processes = nil
 	for range 3 {
-		b.API = "http://" + harness.FreeAddr(b.t)
-		b.processes = append(b.processes, b.Serve(b.t, "command,project,api", "--http", strings.TrimPrefix(b.API, "http://")))
+		b.processes = append(b.processes, b.ServeAnother(b.t, "command,project,api"))
 	}
 
 	for _, p := range b.processes {
@@ -82,8 +81,8 @@ func (b *bank) awaitBooked(count int) {
 	}
 
 	poll.Eventually(b.t, harness.Timeout, fmt.Sprint(count, " periods are booked"), func() error {
-		result := harness.RunProgram(b.t, "kcat", nil, "", "-C", "-e", "-q", "-b", b.Brokers, "-t", b.Topic("bank.events"),
-			"-f", "%h\n")
+		result := harness.RunProgram(b.t, "kcat", nil, "", "-C", "-e", "-q", "-b", b.Brokers,
+			"-t", b.Topic("bank.events"), "-f", "%h\n")
 		got := map[string][]string{}
 		for line := range strings.Lines(result.Stdout) {
 			headers := map[string]string{}
@@ -116,7 +115,8 @@ func (b *bank) holdJob(count int) *harness.Role {
 	index := -1
 	poll.Within(b.t, harness.Timeout, "the job is held", func() bool {
 		pid, _ := os.ReadFile(held)
-		index = slices.IndexFunc(b.processes, func(p *harness.Role) bool { return strconv.Itoa(p.PID()) == string(pid) })
+		isHeld := func(p *harness.Role) bool { return strconv.Itoa(p.PID()) == string(pid) }
+		index = slices.IndexFunc(b.processes, isHeld)
 		return index >= 0
 	})
 	require.NoError(b.t, os.Remove(hold))

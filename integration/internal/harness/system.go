@@ -137,6 +137,16 @@ func (s *System) Serve(t testing.TB, roles string, flags ...string) *Role {
 	return r
 }
 
+// ServeAnother is like Serve, but gives the HTTP API a new address, so that several processes can have the role api.
+// Requests then go to this process.
+func (s *System) ServeAnother(t testing.TB, roles string) *Role {
+	t.Helper()
+	s.http = FreeAddr(t)
+	s.API = "http://" + s.http
+	s.Settings = append(s.Settings, "CQRSFLOW_SERVER="+s.API)
+	return s.Serve(t, roles)
+}
+
 // Configure adds or replaces settings, for the client commands and for the processes that Serve starts later.
 func (s *System) Configure(settings ...string) {
 	s.settings = append(s.settings, settings...)

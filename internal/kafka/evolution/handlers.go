@@ -74,8 +74,8 @@ func checkHandlers(program Program, recorded map[string]*handlerSet, changed map
 			switch target := own.findNew(handler, earlier); {
 			case slices.Contains(program.Removed, removal):
 			case target != "":
-				problems = append(problems, fmt.Sprintf("the handler %s has moved to %s, which would repeat or skip its "+
-					"work: keep it in %s. If the two are unrelated, add cqrsflow.Removed(%q)",
+				problems = append(problems, fmt.Sprintf("the handler %s has moved to %s, which would repeat or skip "+
+					"its work: keep it in %s. If the two are unrelated, add cqrsflow.Removed(%q)",
 					name, target, consumer, removal))
 			case remains: // A missing consumer keeps its offsets, so it loses nothing.
 				problems = append(problems, fmt.Sprintf("the handler %s is missing, so the events that %s has not "+

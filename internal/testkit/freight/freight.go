@@ -48,7 +48,8 @@ func rebook(tx *decider.Tx, cmd *freightv1.Rebook) error {
 // Parts returns the parts of the program. quote prepares each Book, also inside a Rebook.
 func Parts(quote func(context.Context, event.StreamID, *freightv1.Book) error) []cqrsflow.Part {
 	return []cqrsflow.Part{
-		cqrsflow.Aggregate(Aggregate, cqrsflow.List("due"), cqrsflow.Deadline("due", &freightv1.Charge{}, cqrsflow.DueTime)),
+		cqrsflow.Aggregate(Aggregate, cqrsflow.List("due"),
+			cqrsflow.Deadline("due", &freightv1.Charge{}, cqrsflow.DueTime)),
 		cqrsflow.Prepare(quote),
 		cqrsflow.Prepare(func(ctx context.Context, stream event.StreamID, cmd *freightv1.Rebook) error {
 			return quote(ctx, stream, cmd.Book)

@@ -53,9 +53,9 @@ func TestMostEvents(t *testing.T) {
 		t.Errorf("got %s %s, version %d, want Rejected with CodeEventTooLarge", o.Kind, o.Code, o.Version)
 	}
 
-	if o := l.do(p, command("a", "many"), amount(aggregates.MaxEvents)); o.Kind != event.Accepted || o.Version != aggregates.MaxEvents ||
-		len(o.Events) != aggregates.MaxEvents {
-		t.Errorf("got %s %s, version %d, want Accepted with maxEvents events", o.Kind, o.Code, o.Version)
+	if o := l.do(p, command("a", "many"), amount(aggregates.MaxEvents)); o.Kind != event.Accepted ||
+		o.Version != aggregates.MaxEvents || len(o.Events) != aggregates.MaxEvents {
+		t.Errorf("got %s %s, version %d, want Accepted with MaxEvents events", o.Kind, o.Code, o.Version)
 	}
 }
 

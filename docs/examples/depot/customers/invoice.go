@@ -17,7 +17,8 @@ var Invoices = decider.New[*depotv1.Invoice]("invoice",
 )
 
 // InvoicesPart adds the invoices, and deletes each at the end of its retention period.
-var InvoicesPart = cqrsflow.Aggregate(Invoices, cqrsflow.List(), cqrsflow.Deadline("keep_until", &depotv1.Expire{}, cqrsflow.DueTime))
+var InvoicesPart = cqrsflow.Aggregate(Invoices, cqrsflow.List(),
+	cqrsflow.Deadline("keep_until", &depotv1.Expire{}, cqrsflow.DueTime))
 
 func issue(c decider.CommandInfo, _ *depotv1.Invoice, cmd *depotv1.Issue) (decider.Events, error) {
 	if c.Version > 0 {
