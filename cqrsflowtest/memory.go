@@ -48,10 +48,10 @@ type Memory struct {
 // InMemory returns an empty application whose clock shows the time start. Pass the parts of your application. It needs
 // neither a server nor [Main], so its tests can run in parallel:
 //
-//	bank := cqrsflowtest.InMemory(t, time.Date(2027, time.January, 5, 0, 0, 0, 0, time.UTC), parts...)
-//	bank.Send(loan.Aggregate, "l-1", &loanv1.Grant{Months: 12})
-//	bank.Advance(90 * 24 * time.Hour)
-//	fees := bank.State(loan.Aggregate, "l-1").GetFees()
+//	mem := cqrsflowtest.InMemory(t, time.Date(2027, time.January, 5, 0, 0, 0, 0, time.UTC), parts...)
+//	mem.Send(loan.Aggregate, "l-1", &loanv1.Grant{Months: 12})
+//	mem.Advance(90 * 24 * time.Hour)
+//	fees := mem.State(loan.Aggregate, "l-1").GetFees()
 //
 // The test fails if it ends with a dead job that [Memory.DeadJobs] has not returned.
 func InMemory(t testing.TB, start time.Time, parts ...cqrsflow.Part) *Memory {

@@ -8,6 +8,7 @@
 //   - cqrsflow/type/v1: Money, for use in your schemas
 //   - cqrsflow/user/v1: user events
 //   - cqrsflow/experiment/v1: commands and events of experiments
+//   - cqrsflow/schedule/v1: commands and events of schedules
 //
 // To learn the records, read cqrsflow/v1/outcome.proto first.
 package schemas

@@ -15,7 +15,7 @@ jobs:
         # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
         part:
           [release, upgrade, race, recovery, robustness, overload, takeover, warm-stores, scale-out, keyed, acl, kafka3, three-brokers,
-          broker-faults, late-requests,
+          broker-faults, late-requests, schedules,
           erasure, topics, webhooks, jobs, commit, platforms, tiered, clients, browser, backends, long-log, rebuilds,
           soak, random, mutants, peers]
     steps:

@@ -33,6 +33,7 @@ var externalNames = []string{
 	"allowVolumeExpansion", "requestedAccessTokenVersion", "arXiv", "config.LoadDefaultConfig", "awsConfig",
 	"kafkaOptions", "api.GET", "app.Run", "Shop.Clerk", "ticketv1.Viewed", "openedAt", "openedFrom", "openedTo",
 	"minAddress", "TestPay", "TestOpenOrders", "OrderPaid.shipping", "revokeSome", "bookingsPerCall",
+	"reactor.On", // An upgrade step names it.
 }
 
 // typeAlongPages name files and code that the reader creates. The tests in integration/guides check these pages.

@@ -13,19 +13,19 @@ import (
 
 func TestAYearOfDispatches(t *testing.T) {
 	start := time.Date(2027, time.January, 1, 9, 0, 0, 0, time.UTC)
-	app := cqrsflowtest.InMemory(t, start, depot.Parts(config)...)
-	app.Send(depot.Parcels, "p-1", &depotv1.Book{Zone: "domestic", PriceCents: 490})
-	app.Send(depot.Parcels, "p-1", &depotv1.Pay{Payment: "pay-1"})
+	mem := cqrsflowtest.InMemory(t, start, depot.Parts(config)...)
+	mem.Send(depot.Parcels, "p-1", &depotv1.Book{Zone: "domestic", PriceCents: 490})
+	mem.Send(depot.Parcels, "p-1", &depotv1.Pay{Payment: "pay-1"})
 
-	app.StubJob("dispatch", func(time.Time) {
-		for id, parcel := range app.States(depot.Parcels) {
+	mem.StubJob("dispatch", func(time.Time) {
+		for id, parcel := range mem.States(depot.Parcels) {
 			if parcel.Status == "paid" {
-				app.Send(depot.Parcels, id, &depotv1.Dispatch{})
+				mem.Send(depot.Parcels, id, &depotv1.Dispatch{})
 			}
 		}
 	})
-	app.AdvanceTo(start.AddDate(1, 0, 0))
+	mem.AdvanceTo(start.AddDate(1, 0, 0))
 
-	require.Equal(t, "dispatched", app.State(depot.Parcels, "p-1").Status)
-	require.Len(t, app.Periods("dispatch"), 365)
+	require.Equal(t, "dispatched", mem.State(depot.Parcels, "p-1").Status)
+	require.Len(t, mem.Periods("dispatch"), 365)
 }

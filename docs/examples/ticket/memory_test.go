@@ -17,25 +17,25 @@ import (
 var start = time.Date(2027, time.January, 1, 9, 0, 0, 0, time.UTC)
 
 func TestTheSecondDeviceIsWithdrawn(t *testing.T) {
-	app := cqrsflowtest.InMemory(t, start, parts...)
+	mem := cqrsflowtest.InMemory(t, start, parts...)
 	printer := &devicev1.Register{SerialNumber: "XJ-900", ModelName: "Laser printer"}
 
-	app.Send(device.Aggregate, "d-1", printer)
-	app.Send(device.Aggregate, "d-2", printer)
+	mem.Send(device.Aggregate, "d-1", printer)
+	mem.Send(device.Aggregate, "d-2", printer)
 
-	if got := app.State(device.Aggregate, "d-2"); got.DuplicateOf != "d-1" {
+	if got := mem.State(device.Aggregate, "d-2"); got.DuplicateOf != "d-1" {
 		t.Errorf("got %v, want a duplicate of d-1", got)
 	}
 }
 
 func TestATicketClosesAfterAMonth(t *testing.T) {
-	app := cqrsflowtest.InMemory(t, start, parts...)
+	mem := cqrsflowtest.InMemory(t, start, parts...)
 	until := start.AddDate(0, 1, 0)
-	app.Send(ticket.Aggregate, "t-1", &ticketv1.Open{Subject: "Who has my cup?", Until: timestamppb.New(until)})
+	mem.Send(ticket.Aggregate, "t-1", &ticketv1.Open{Subject: "Who has my cup?", Until: timestamppb.New(until)})
 
-	app.AdvanceTo(start.AddDate(1, 0, 0))
+	mem.AdvanceTo(start.AddDate(1, 0, 0))
 
-	if surveys := app.Delivered("surveys"); len(surveys) != 1 || !surveys[0].Time.Equal(until) {
+	if surveys := mem.Delivered("surveys"); len(surveys) != 1 || !surveys[0].Time.Equal(until) {
 		t.Errorf("got %v, want one survey after a month", surveys)
 	}
 }
