@@ -38,9 +38,12 @@ type Memory struct {
 	sent   int
 	caller caller
 
-	events   []*event.Recorded
+	events []*event.Recorded
+	// byStream contains events[:indexed]. Events extends it, so that only tests that need it pay for it.
 	byStream map[event.Address][]*event.Recorded
-	stubs    []stub
+	indexed  int
+
+	stubs []stub
 	// seenJobs contains the latest result of DeadJobs.
 	seenJobs []DeadJob
 }
@@ -65,7 +68,7 @@ func InMemory(t testing.TB, start time.Time, parts ...cqrsflow.Part) *Memory {
 	m.caller.accepted = map[claim]bool{}
 	cfg := prog.InMemory()
 	cfg.Start = start
-	cfg.OnEvent = m.record
+	cfg.OnEvent = func(e *event.Recorded) { m.events = append(m.events, e) }
 	cfg.Deliver = m.deliver
 	m.runtime = inmemory.New(cfg)
 	t.Cleanup(m.reportDeadJobs)
@@ -76,12 +79,6 @@ func InMemory(t testing.TB, start time.Time, parts ...cqrsflow.Part) *Memory {
 	}
 
 	return m
-}
-
-// record implements inmemory.Config.OnEvent.
-func (m *Memory) record(e *event.Recorded) {
-	m.events = append(m.events, e)
-	m.byStream[e.Address()] = append(m.byStream[e.Address()], e)
 }
 
 // Now returns the time of the clock, in UTC. Only Advance and AdvanceTo move it.
@@ -174,6 +171,11 @@ func nameOf(stream event.Address) event.StreamID {
 // Events returns the events of a stream, oldest first. The caller must not modify them.
 func (m *Memory) Events[S proto.Message](aggregate *decider.Aggregate[S], id event.StreamID) []*event.Recorded {
 	m.t.Helper()
+	for _, e := range m.events[m.indexed:] {
+		m.byStream[e.Address()] = append(m.byStream[e.Address()], e)
+	}
+
+	m.indexed = len(m.events)
 	return slices.Clone(m.byStream[m.addressOf(m.typeOf(aggregate.Name()), id)])
 }
 

@@ -45,6 +45,10 @@ type Runtime struct {
 	deadJobs []DeadJob
 	// blocked contains the streams of which a reactor has dead-lettered an event.
 	blocked map[reactorStream]bool
+
+	// command and encoded are reused by each call of Send, which is done with them before Deliver can call it again.
+	command wire.Command
+	encoded []byte
 }
 
 // DeadJob is work that a real system would leave to an operator.
@@ -88,15 +92,16 @@ type Result struct {
 // Send decides a command now, and then runs its saga and the deadlines that have become due. cmd needs an ID, a type
 // and an address.
 func (r *Runtime) Send(cmd wire.Command, body proto.Message) Result {
-	data, err := codec.MarshalKnown(body)
-	if err != nil {
+	var err error
+	r.command = cmd
+	if r.encoded, err = codec.AppendMarshal(r.encoded[:0], body); err != nil {
 		return Result{Kind: event.Invalid, Err: err}
 	}
-	if violation := aggregates.CheckInput(&cmd, codec.ContentTypeProtobuf, data, body); violation != nil {
+	if violation := aggregates.CheckInput(&r.command, codec.ContentTypeProtobuf, r.encoded, body); violation != nil {
 		return Result{Kind: event.Invalid, Err: violation}
 	}
 
-	result := r.execute(&cmd, body)
+	result := r.execute(&r.command, body)
 	r.settle()
 	return result
 }
