@@ -162,7 +162,7 @@ func TestEachPeriodIsBookedOnce(t *testing.T) {
 	b.Must(t, "backup", backup)
 	b.kill()
 	b.setClock(11)
-	b.System = harness.NewSystemWithoutTopics(t, b.Prefix+"-restored", servers, setting)
+	b.System = harness.NewSystemWithoutTopics(t, b.Prefix+"restored", servers, setting)
 	b.Must(t, "restore", backup)
 	b.ResumeAfterLoss(t)
 	b.start()
