@@ -12,6 +12,7 @@ import (
 	_ "github.com/cqrsflow/cqrsflow/consumers/connectors/registry/avro"
 	_ "github.com/cqrsflow/cqrsflow/consumers/connectors/registry/jsonschema"
 	_ "github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
+	_ "github.com/cqrsflow/cqrsflow/consumers/schedule"
 	_ "github.com/cqrsflow/cqrsflow/extras/console"
 	_ "github.com/cqrsflow/cqrsflow/extras/embedded"
 	_ "github.com/cqrsflow/cqrsflow/extras/otlp"

@@ -57,7 +57,10 @@ func TestSpec(t *testing.T) {
 				"order/o-1 order.v1.AnnotateOrder 0",
 			},
 		},
-		"no stream":    {&orderv1.OrderPaid{Units: 1}, []string{"order/o-1 order.v1.AnnotateOrder 0"}},
+		"no stream": { // The command must not vanish. It makes the event a dead job.
+			&orderv1.OrderPaid{Units: 1},
+			[]string{"customer/ customer.v1.RecordPurchase 5", "order/o-1 order.v1.AnnotateOrder 0"},
+		},
 		"other events": {&orderv1.OrderShipped{}, nil},
 	} {
 		commands, err := react(&event.Recorded{Envelope: event.Envelope{Stream: "o-1"}, Body: tc.body})

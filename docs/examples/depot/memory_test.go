@@ -1,6 +1,7 @@
 package depot_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -9,7 +10,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/docs/examples/depot"
 	depotv1 "github.com/cqrsflow/cqrsflow/docs/examples/depot/v1"
+	"github.com/cqrsflow/cqrsflow/event"
 )
+
+var config = depot.Config{
+	LinkSecret:    []byte("known only to the service"),
+	WebhookSecret: []byte("shared with the provider"),
+	Tariffs: func(_ context.Context, zone string) (int32, error) {
+		switch zone {
+		case "domestic":
+			return 490, nil
+		case "offline":
+			return 0, event.ErrUnavailable
+		default:
+			return 0, depot.ErrNoZone
+		}
+	},
+}
 
 func TestAYearOfDispatches(t *testing.T) {
 	start := time.Date(2027, time.January, 1, 9, 0, 0, 0, time.UTC)

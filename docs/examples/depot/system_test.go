@@ -28,21 +28,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-var config = depot.Config{
-	LinkSecret:    []byte("known only to the service"),
-	WebhookSecret: []byte("shared with the provider"),
-	Tariffs: func(_ context.Context, zone string) (int32, error) {
-		switch zone {
-		case "domestic":
-			return 490, nil
-		case "offline":
-			return 0, event.ErrUnavailable
-		default:
-			return 0, depot.ErrNoZone
-		}
-	},
-}
-
 // refreshes counts the calls by the worker.
 var refreshes atomic.Int64
 
