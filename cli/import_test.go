@@ -40,7 +40,7 @@ var ledger = imports.Spec{
 	Grouped: true,
 	Commands: func(rows []*imports.Row) (commands []imports.Command, _ error) {
 		for _, row := range rows {
-			command := imports.Command{Stream: event.StreamIDOf(row.Text("purse"))}
+			command := imports.Command{Stream: row.ID("purse")}
 			switch amount := row.Int32("amount"); row.Text("action") {
 			case "open":
 				command.Body = &schoolv1.OpenWallet{Balance: amount}
@@ -193,7 +193,8 @@ func (s importSystem) sagasKeepTheOrder() {
 		want = append(want, amount, amount+1)
 	}
 
-	assert.Equal(s.t, "23 rows, 23 commands: 23 accepted\n", s.load(0, rows))
+	assert.Equal(s.t, "Read as CSV with commas, with the header in line 1.\n23 rows, 23 commands: 23 accepted\n",
+		s.load(0, rows))
 	assert.Equal(s.t, want, s.amounts("tax-o"))
 
 	assert.Contains(s.t, s.load(0, rows), "everything had been imported before")
@@ -319,10 +320,22 @@ func (s importSystem) aWrongRowPreventsTheImport() {
 }
 
 func (s importSystem) columnsBecomeFields() {
-	s.run(0, "import purse/open-wallet - --stream name", `{"name": "BANK CHARGES", "balance": 1}`)
-	s.run(0, "import purse/open-wallet - --stream name --null NULL", "name,balance\n10248,NULL")
-	s.run(0, "import purse/credit - --stream name --ids numbers --time 2009-01-31", "name,amount\n10248.0,3")
-	assert.Equal(s.t, time.Date(2009, 1, 31, 0, 0, 0, 0, time.UTC), s.credits("10248")[0].Time.UTC())
+	s.run(0, "import purse/open-wallet - --stream name --key name", `{"name": "BANK CHARGES", "balance": 1}`)
+	s.run(0, "import purse/open-wallet - --stream name --key name --null NULL", "name,balance\n10248,NULL")
+	s.run(0, "import purse/credit - --stream name --key name --ids numbers --time 2009-01-31 --time-zone Asia/Tokyo",
+		"name,amount\n10248.0,3")
+	assert.Equal(s.t, time.Date(2009, 1, 30, 15, 0, 0, 0, time.UTC), s.credits("10248")[0].Time.UTC())
+
+	report, _ := s.run(0, "import purse/credit - --skip 1 --header ref,day,amount,text --only amount --set purse=10248 "+
+		"--stream purse --key ref --time day --date-layout YYMMDD", "Account 10248\nr-1;090201;4;Gebühr\n")
+	assert.Equal(s.t, `Read as CSV with semicolons.
+  Line 1 was skipped: "Account 10248"
+  Dates and times without an offset are in UTC.
+  The encoding is right if this value is: "Gebühr"
+1 row, 1 command: 1 accepted
+`, report)
+	assert.Equal(s.t, []int{3, 4}, s.amounts("10248"))
+	assert.Equal(s.t, time.Date(2009, 2, 1, 0, 0, 0, 0, time.UTC), s.credits("10248")[1].Time.UTC())
 
 	const flags = "import purse/credit - --stream Konto --time Tag --column Betrag=amount --ignore Text"
 	clean := "Konto,Tag,Betrag,Text\nBANK CHARGES,2010-12-01,1200,a\nBANK CHARGES,2010-12-24,5,b\n"
@@ -334,7 +347,7 @@ func (s importSystem) columnsBecomeFields() {
 	assert.Contains(s.t, errs, "line 4")
 	assert.Contains(s.t, errs, "--encoding")
 
-	report, _ := s.run(0, flags+" --key tag,konto --encoding windows-1252", excel)
+	report, _ = s.run(0, flags+" --key tag,konto --encoding windows-1252", excel)
 	assert.Contains(s.t, report, "everything had been imported before")
 
 	require.Equal(s.t, []int{1200, 5}, s.amounts("BANK_x20_CHARGES"))
@@ -363,17 +376,22 @@ func TestADryRunNeedsNoServerAndNamesSubscribers(t *testing.T) {
 
 	out, _ := s.run(0, "import ledger - --dry-run --json", ledgerHeader+"1,open,a,0,\n2,credit,a,1,\n2,credit,a,1,\n")
 	assert.JSONEq(t, `{"rows": 3, "commands": {"school.v1.OpenWallet": 1, "school.v1.Credit": 2},
-		"awaited": ["reactor credits", "reactor taxes"], "outward": ["subscriber mails"]}`, out)
+		"awaited": ["reactor credits", "reactor taxes"], "outward": ["subscriber mails"],
+		"reading": {"format": "CSV with commas", "headerLine": 1, "skipped": [], "remarks": []}}`, out)
 
-	const open = "purse/open-wallet - --column amount=balance "
+	const open = "import --dry-run purse/open-wallet - --column amount=balance "
 	for args, want := range map[string]string{
-		open + "--stream purse --ignore id":              `line 3: its key "a" is also that of line 2`,
-		open + "--stream purse --ignore id --key amount": "line 3, column amount: school.v1.OpenWallet: balance",
-		open + "--stream id --ignore purse":              `line 3, column id: "4,0123E+12" has probably been rounded`,
-		open + "--stream id --time purse":                "line 2, column purse",
-		open + "--stream id":                             `column "purse": no field has this name`,
+		"--stream purse --key purse --ignore id":  `line 3: its key "a" is also that of line 2`,
+		"--stream purse --key amount --ignore id": "line 3, column amount: school.v1.OpenWallet: balance",
+		"--stream id --key id --ignore purse":     `line 3, column id: "4,0123E+12" has probably been rounded`,
+		"--stream id --key id --time purse":       "line 2, column purse",
+		"--stream id --key id":                    `column "purse": no field has this name`,
+		"--stream id --key id --only pruse":       `the column "pruse", which the file does not have`,
 	} {
-		_, errs := s.run(1, "import --dry-run "+args, "id;purse;amount\n1;a;1\n4,0123E+12;a;-2\n")
+		_, errs := s.run(1, open+args, "id;purse;amount\n1;a;1\n4,0123E+12;a;-2\n")
 		assert.Contains(t, errs, want, args)
 	}
+
+	_, errs := s.run(2, open+"--stream id", "id;amount\n1;1\n")
+	assert.Contains(t, errs, `if each purse has only one such row ever, write --key "id"`)
 }

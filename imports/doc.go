@@ -11,10 +11,12 @@
 // pass --encoding for UTF-8, because it would garble the text. In a file of refused rows, the column import_error has
 // the reason, and also records how the original file spelled its numbers and dates.
 //
-// A value such as 1.234 or 01/02/2024 can be read in two ways. The other values of its column then decide, such as 2,55
-// or 24/12/2024. If they do not, the import refuses the file, and asks for --decimal or --date-order. In a date with
-// points, the day comes first, unless the column or the flag says otherwise. With --time-zone, a date in a query is
-// still a day in UTC, so query such data with times that have an offset.
+// A value such as 1.234 or 01/02/03 can be read in several ways. The other values of its column then decide, such as
+// 2,55 or 24/12/99. If they do not, the import refuses the file, and asks for --decimal or --date-order. In a date with
+// points and a year of four digits, the day precedes the month, unless the column or the flag says otherwise. With
+// --time-zone, a date in a query is still a day in UTC, so query such data with times that have an offset.
+//
+// Columns without a name are not read, and those with the same name cannot be.
 //
 // # Imports without code
 //

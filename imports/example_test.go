@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/imports"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
@@ -20,7 +19,7 @@ var Invoices = imports.Spec{
 
 func placeOrder(rows []*imports.Row) ([]imports.Command, error) {
 	first := rows[0]
-	place := &orderv1.PlaceOrder{Customer: string(event.StreamIDOf(first.Text("customer")))}
+	place := &orderv1.PlaceOrder{Customer: string(first.ID("customer"))}
 	for _, row := range rows {
 		place.Lines = append(place.Lines, &orderv1.Line{
 			Sku:      row.Text("article"),
@@ -29,7 +28,7 @@ func placeOrder(rows []*imports.Row) ([]imports.Command, error) {
 		})
 	}
 
-	order := event.StreamIDOf(first.Text("invoice"))
+	order := first.ID("invoice")
 	return []imports.Command{{Stream: order, Time: first.Time("date"), Body: place}}, nil
 }
 

@@ -3,6 +3,7 @@ package imports
 import (
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
 )
 
@@ -11,7 +12,7 @@ import (
 //
 // Its methods accept the spellings of numbers and times that people and spreadsheets use. If a cell has no such value,
 // they return the zero value, and record an error with the line and the column. The import then sends nothing, so the
-// caller need not check for errors. An empty cell is an error for all methods except Has and Text.
+// caller need not check for errors. An empty cell is an error for all methods except Has, Text and ID.
 //
 // A number can be written like 2.55, 2,55, 1,234.50, 1.234,50, 1'234, 1 234, -5, 5-, (5), 2.5e3, $5 or 5 €. It is an
 // error if it has another unit (5% or 5 kg), if its column has several currencies, or if a spreadsheet has rounded it
@@ -23,8 +24,13 @@ func (r *Row) cells() *table.Row { return (*table.Row)(r) }
 // Has reports whether the file has the column, and the row has a value in it.
 func (r *Row) Has(column string) bool { return r.cells().Has(column) }
 
-// Text returns the text of a cell.
+// Text returns the text of a cell. It is an error if the value looks damaged, such as #N/A, 4.00638E+12, or text with a
+// character that could not be decoded. Within [Spec.Key], the text is normalized like that of [Row.ID].
 func (r *Row) Text(column string) string { return r.cells().Text(column) }
+
+// ID returns the stream ID for a cell, as [event.StreamIDOf] does. It first applies Unicode's normal form C, so that the
+// ID is the same whether Windows or macOS has encoded its accents. It refuses words for a missing value, such as NULL.
+func (r *Row) ID(column string) event.StreamID { return event.StreamIDOf(r.cells().ID(column)) }
 
 // Int returns a whole number, such as 300 or 300.0. It refuses 300.00 and €300, which are probably in the wrong unit.
 func (r *Row) Int(column string) int64 { return r.cells().Int(column) }
@@ -56,6 +62,7 @@ func (r *Row) Bool(column string) bool { return r.cells().Bool(column) }
 //
 // A date can be written like 2010-12-03, 20101203, 3.12.2010, 12/3/2010 or 03-DEC-10, and with English, German, French
 // or Spanish names of months. Serial numbers, Unix times, and two-digit years outside 1970 to 2039 are errors.
+// With --date-layout, only that layout and the first of these spellings are accepted.
 //
 // A time of day can be written like 8:26, 08:26:00.5 or 8:26 PM, optionally with Z, UTC or +01:00. Abbreviations such
 // as CST, and local times that a change of the clocks skips or repeats, are errors.

@@ -49,7 +49,7 @@ type Spec struct {
 
 // Command is a command that a row causes.
 type Command struct {
-	// Stream receives the command. [event.StreamIDOf] makes an ID from any text.
+	// Stream receives the command. [Row.ID] makes an ID from any cell.
 	Stream event.StreamID
 	// Body is the command. Its type determines the aggregate type.
 	Body proto.Message

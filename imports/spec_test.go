@@ -53,6 +53,10 @@ func TestAGroupHasAllRowsOfItsKeyAndThePlaceOfTheFirst(t *testing.T) {
 	assert.Equal(t, []string{"b:1:3:4", "a:2:6", "c:5"}, got)
 }
 
+func TestAKeyIsTheSameFromWindowsAndMacOS(t *testing.T) {
+	assert.Equal(t, []string{"e\u0301:1:2"}, streamsOf(t, joining(true), "e\u0301,1\n\u00e9,2\n"))
+}
+
 func TestKeysBeyondTheMemoryAreKeptInFiles(t *testing.T) {
 	original := spill.MemoryEntries
 	spill.MemoryEntries = 8

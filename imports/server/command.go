@@ -89,7 +89,11 @@ func (c *Command) send(env *cmdline.Env, checked *Checked, system System, displa
 	}
 
 	report, runErr := checked.run(env.Ctx, system, display, options)
-	err = c.PrintCheck(env, report, report.IsComplete(), func(w io.Writer) { writeReport(w, &report, c.Refused) })
+	full := fullReport{checked.file.Reading(), report}
+	err = c.PrintCheck(env, full, report.IsComplete(), func(w io.Writer) {
+		writeReading(w, full.Reading)
+		writeReport(w, &report, c.Refused)
+	})
 	if runErr != nil {
 		return runErr
 	}

@@ -5,6 +5,7 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -17,7 +18,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
-	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
@@ -32,17 +32,24 @@ type Source struct {
 	Independent bool   `help:"Do not wait for reactors between rows. The commands of one stream keep their order."`
 
 	Stream string            `placeholder:"COLUMN" help:"For AGGREGATE/COMMAND: the column with the key of the stream."`
-	Key    []string          `placeholder:"COLUMN" help:"Columns that identify a row, also in later files. The default is the column of --stream."`
+	Key    []string          `placeholder:"COLUMN" help:"Columns that identify a row, also in later files. Required with --stream."`
 	Time   string            `placeholder:"COLUMN|TIME" help:"Column with the effective time, or one time or date for all rows. The default is the time of the import."`
 	Column map[string]string `placeholder:"COLUMN=FIELD" mapsep:"none" help:"Fill a field from a column with another name. Can be repeated."`
 	Ignore []string          `placeholder:"COLUMN" help:"Columns that fill no field."`
+	Only   []string          `placeholder:"COLUMN" help:"Fill fields only from these columns, and from those that other flags name."`
 	IDs    string            `name:"ids" placeholder:"text|numbers" enum:"text,numbers," default:"" help:"Whether 10.248 or 10248.0 in a column of --stream or --key is the ID 10248, or stays as it is."`
 
-	Encoding  string   `placeholder:"NAME" help:"Encoding of a file without a byte order mark, such as windows-1252. The default is UTF-8."`
-	Decimal   string   `placeholder:"point|comma" enum:"point,comma," default:"" help:"Decimal separator, if the file does not show it."`
-	DateOrder string   `placeholder:"dmy|mdy" enum:"dmy,mdy," default:"" help:"Order of day and month, if the file does not show it."`
-	TimeZone  string   `placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
-	Null      []string `placeholder:"TEXT" help:"Cells of a CSV file that count as empty, such as NULL or NA."`
+	Skip   int               `placeholder:"LINES" help:"Number of lines before the table."`
+	Header []string          `placeholder:"NAME" help:"Names for the columns of a file without a header. With --skip, they replace its header."`
+	Set    map[string]string `placeholder:"COLUMN=VALUE" mapsep:"none" help:"Add a column that has the same value in all rows, for a field or for --stream. Can be repeated."`
+
+	Encoding   string   `placeholder:"NAME" help:"Encoding of a file without a byte order mark, such as windows-1252. The default is UTF-8."`
+	Decimal    string   `placeholder:"point|comma" enum:"point,comma," default:"" help:"Decimal separator, if the file does not show it."`
+	DateOrder  string   `placeholder:"dmy|mdy|ymd" enum:"dmy,mdy,ymd," default:"" help:"Order of day, month and year, if the file does not show it."`
+	DateLayout string   `placeholder:"LAYOUT" help:"Spelling of dates, such as YYMMDD or D/M/YYYY. A time of day may follow the date."`
+	TimeZone   string   `placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
+	Null       []string `placeholder:"TEXT" help:"Cells of a CSV file that count as empty, such as NULL or NA."`
+	AsIs       bool     `name:"as-is" help:"Accept rows that look like totals, and values that look like errors, placeholders or rounded numbers."`
 }
 
 // Checked is a file without errors. It must be closed.
@@ -75,17 +82,18 @@ func CheckWithFirstImport(
 // Check reads the whole file, and checks its commands. It needs no server.
 func (s *Source) Check(env *cmdline.Env, settings *config.Settings, display *cmdline.Display) (*Checked, error) {
 	cfg := plan.Config{Tenant: s.Tenant, EventBytes: int(settings.Processor.EventBytes)}
-	columns, err := s.choose(env, &cfg)
+	options, err := s.options()
+	if err != nil {
+		return nil, err
+	}
+
+	columns, err := s.choose(env, &cfg, options.Zone)
 	if err != nil {
 		return nil, err
 	}
 
 	cfg.Spec.Independent = cfg.Spec.Independent || s.Independent
-	options, err := s.options(cfg.Spec.Columns)
-	if err != nil {
-		return nil, err
-	}
-
+	options.Columns = cfg.Spec.Columns
 	input := env.Stdin
 	if s.File != "-" {
 		opened, err := os.Open(s.File)
@@ -123,7 +131,7 @@ func (s *Source) Check(env *cmdline.Env, settings *config.Settings, display *cmd
 }
 
 // choose sets the Spec and the Types. For an import without code, it returns the columns that complete the Spec.
-func (s *Source) choose(env *cmdline.Env, cfg *plan.Config) (*plan.Columns, error) {
+func (s *Source) choose(env *cmdline.Env, cfg *plan.Config, zone *time.Location) (*plan.Columns, error) {
 	if s.Tenant != "" && !env.Program.Tenants {
 		return nil, cmdline.UsageErrorf("--tenant: this program has no tenants")
 	}
@@ -146,13 +154,25 @@ func (s *Source) choose(env *cmdline.Env, cfg *plan.Config) (*plan.Columns, erro
 	if s.Stream == "" {
 		return nil, cmdline.UsageErrorf("name the column that identifies the %s with --stream", aggregate.Name)
 	}
+	if len(s.Key) == 0 {
+		return nil, cmdline.UsageErrorf("name the columns that identify a row in all files with --key, such as the "+
+			"number of a receipt; if each %s has only one such row ever, write --key %q", aggregate.Name, s.Stream)
+	}
 
 	columns := &plan.Columns{
 		Command: aggregate.Messages[command.Type],
 		Stream:  s.Stream, Key: s.Key, Time: s.Time, Ignored: s.Ignore, Renamed: s.Column,
 		IDs: plan.IDFormat(s.IDs),
 	}
-	if fixed, err := timetext.Start(s.Time); err == nil {
+	if len(s.Only) > 0 {
+		columns.Only = slices.AppendSeq(slices.Clone(s.Only), maps.Keys(s.Set))
+	}
+
+	fixed, isFixed, err := table.FixedTime(s.Time, zone)
+	if err != nil {
+		return nil, cmdline.UsageErrorf("--time %w", err)
+	}
+	if isFixed {
 		columns.Time, columns.FixedTime = "", fixed
 	}
 
@@ -172,21 +192,25 @@ func (s *Source) findSpec(all []imports.Spec, found *imports.Spec) error {
 		return cmdline.UsageErrorf("there is no import %q; write %s", s.Name, strings.Join(choices, ", or "))
 	}
 
-	if s.Stream+s.Time+s.IDs != "" || len(s.Key)+len(s.Column)+len(s.Ignore) > 0 {
+	if s.Stream+s.Time+s.IDs != "" || len(s.Key)+len(s.Column)+len(s.Only)+len(s.Ignore) > 0 {
 		return cmdline.UsageErrorf("the import %s chooses its columns itself; --stream, --key, --time, --column, "+
-			"--ignore and --ids are for AGGREGATE/COMMAND", s.Name)
+			"--only, --ignore and --ids are for AGGREGATE/COMMAND", s.Name)
 	}
 
 	*found = all[i]
 	return nil
 }
 
-func (s *Source) options(columns []string) (options table.Options, err error) {
+func (s *Source) options() (options table.Options, err error) {
 	options = table.Options{
-		Columns:   columns,
-		Decimal:   map[string]rune{"point": '.', "comma": ','}[s.Decimal],
-		DateOrder: table.DateOrder(s.DateOrder),
-		Null:      s.Null,
+		Skip:       s.Skip,
+		Header:     s.Header,
+		Fixed:      s.Set,
+		Decimal:    map[string]rune{"point": '.', "comma": ','}[s.Decimal],
+		DateOrder:  table.DateOrder(s.DateOrder),
+		DateLayout: s.DateLayout,
+		Null:       s.Null,
+		AsIs:       s.AsIs,
 	}
 	if s.TimeZone != "" { // Without a zone, a file of refused rows keeps the one that it was read with.
 		if options.Zone, err = time.LoadLocation(s.TimeZone); err != nil {

@@ -9,12 +9,14 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/imports/internal/load"
+	"github.com/cqrsflow/cqrsflow/imports/internal/table"
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
 
 // preview is the result of a dry run.
 type preview struct {
-	Rows int `json:"rows"`
+	Reading table.Reading `json:"reading"`
+	Rows    int           `json:"rows"`
 	// Commands counts the commands by their types.
 	Commands map[string]int `json:"commands"`
 	// Awaited are the reactors that each row may wait for.
@@ -24,7 +26,9 @@ type preview struct {
 }
 
 func (c *Checked) preview() preview {
-	p := preview{Rows: c.plan.Rows, Commands: c.plan.ByType, Awaited: []string{}, Outward: []string{}}
+	p := preview{
+		Reading: c.file.Reading(), Rows: c.plan.Rows, Commands: c.plan.ByType, Awaited: []string{}, Outward: []string{},
+	}
 	for _, reactor := range c.reach.Reactors {
 		if !c.plan.Independent {
 			p.Awaited = append(p.Awaited, reactor.Describe().String())
@@ -38,7 +42,29 @@ func (c *Checked) preview() preview {
 	return p
 }
 
+// writeReading says how the file has been read.
+func writeReading(w io.Writer, reading table.Reading) {
+	fmt.Fprintf(w, "Read as %s", reading.Format)
+	if reading.HeaderLine > 0 {
+		fmt.Fprintf(w, ", with the header in line %d", reading.HeaderLine)
+	}
+
+	fmt.Fprintln(w, ".")
+	for _, skipped := range reading.Skipped {
+		fmt.Fprintf(w, "  Line %d was skipped: %q\n", skipped.Line, skipped.Text)
+	}
+
+	for _, remark := range reading.Remarks {
+		fmt.Fprintf(w, "  %s.\n", terminal.OneLine(remark))
+	}
+
+	if reading.Accented != "" {
+		fmt.Fprintf(w, "  The encoding is right if this value is: %q\n", reading.Accented)
+	}
+}
+
 func (p preview) write(w io.Writer) {
+	writeReading(w, p.Reading)
 	fmt.Fprintf(w, "The file has no errors, and nothing was sent. Its %s would send:\n", count(p.Rows, "row"))
 	for _, commandType := range slices.Sorted(maps.Keys(p.Commands)) {
 		fmt.Fprintf(w, "  %d\t%s\n", p.Commands[commandType], commandType)
@@ -59,6 +85,12 @@ func (p preview) writeOutward(w io.Writer) {
 	if len(p.Outward) > 0 {
 		fmt.Fprintf(w, "The events may reach other systems through: %s.\n", strings.Join(p.Outward, ", "))
 	}
+}
+
+// fullReport is the result of an import.
+type fullReport struct {
+	Reading table.Reading `json:"reading"`
+	load.Report
 }
 
 // writeReport writes a report for people. refusedPath is the file with the refused rows, or empty.

@@ -43,6 +43,7 @@ type options struct {
 func (c *Checked) Run(ctx context.Context, system System, display *cmdline.Display, out io.Writer) (bool, error) {
 	report, err := c.run(ctx, system, display, options{})
 	if ctx.Err() == nil {
+		writeReading(out, c.file.Reading())
 		fmt.Fprint(out, "import: ")
 		writeReport(out, &report, "")
 	}

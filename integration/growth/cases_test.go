@@ -89,9 +89,9 @@ var groups = []group{
 	}},
 
 	{name: "import", application: "shop", size: 5000, unit: "rows", steps: []step{
-		fill("place", importFile("order/place", "--stream id --independent", "id,customer,lines", placementRow)),
-		job("repeat", importFile("order/place", "--stream id", "id,customer,lines", placementRow)),
-		job("pay-and-react", importFile("order/pay", "--stream id --independent", "id", "o-{i}")),
+		fill("place", importFile("order/place", "--stream id --key id --independent", "id,customer,lines", placementRow)),
+		job("repeat", importFile("order/place", "--stream id --key id", "id,customer,lines", placementRow)),
+		job("pay-and-react", importFile("order/pay", "--stream id --key id --independent", "id", "o-{i}")),
 	}},
 
 	{name: "stream", size: 5000, unit: "events in one stream", steps: []step{

@@ -19,16 +19,17 @@ import (
 // Options name the columns that do not simply fill the field of their name.
 type Options struct {
 	Other   []string          // need no field, because flags use them, but fill the field of their name if there is one
+	Only    []string          // if there are any, the columns that no option names fill no field
 	Ignored []string          // fill no field
 	Renamed map[string]string // from a column to the path of its field, such as total.amount
 }
 
 // Mapping reads rows as messages. It is safe for concurrent use.
 type Mapping struct {
-	message        protoreflect.MessageType
-	isJSONLines    bool
-	other, ignored map[string]bool // by table.Key
-	renamed        map[string]path // by table.Key
+	message              protoreflect.MessageType
+	isJSONLines          bool
+	other, only, ignored map[string]bool // by table.Key
+	renamed              map[string]path // by table.Key
 
 	plan    atomic.Pointer[plan] // for the header, or for the members of the latest row
 	parsers sync.Map             // from a field's descriptor to its parser
@@ -50,7 +51,7 @@ type binding struct {
 func New(message protoreflect.MessageType, header []string, opts Options) (*Mapping, error) {
 	m := &Mapping{
 		message: message, isJSONLines: header == nil,
-		other: keysOf(opts.Other), ignored: keysOf(opts.Ignored), renamed: map[string]path{},
+		other: keysOf(opts.Other), only: keysOf(opts.Only), ignored: keysOf(opts.Ignored), renamed: map[string]path{},
 	}
 	renamed := slices.Sorted(maps.Keys(opts.Renamed))
 	for _, column := range renamed {
@@ -68,10 +69,10 @@ func New(message protoreflect.MessageType, header []string, opts Options) (*Mapp
 
 	// A misspelled --ignore would import the column that it was meant to keep out.
 	present := keysOf(header)
-	for _, column := range slices.Concat(renamed, opts.Ignored) {
+	for _, column := range slices.Concat(renamed, opts.Only, opts.Ignored) {
 		if header != nil && !present[table.Key(column)] {
-			return nil, fmt.Errorf("%w: --column or --ignore names the column %q, which the file does not have",
-				event.ErrInvalid, column)
+			return nil, fmt.Errorf("%w: --column, --only or --ignore names the column %q, which the file does not "+
+				"have", event.ErrInvalid, column)
 		}
 	}
 
@@ -102,11 +103,12 @@ func (m *Mapping) newPlan(columns []string) (p *plan, culprit string, err error)
 		if target == nil {
 			target = findPath(m.message.Descriptor(), column)
 		}
-		if m.ignored[key] || target == nil && m.other[key] {
+		isUnnamed := len(m.only) > 0 && !m.only[key] && !m.other[key] && m.renamed[key] == nil
+		if isUnnamed || m.ignored[key] || target == nil && m.other[key] {
 			continue
 		}
 		if target == nil {
-			return nil, column, fmt.Errorf("no field has this name; skip the column with --ignore, "+
+			return nil, column, fmt.Errorf("no field has this name; skip the column with --ignore or --only, "+
 				"or name its field with --column; %s", describeFields(m.message.Descriptor()))
 		}
 

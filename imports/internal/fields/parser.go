@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
@@ -29,7 +28,7 @@ func newParser(parent protoreflect.Message, field protoreflect.FieldDescriptor, 
 	case field.Enum() != nil:
 		return enumParser(field.Enum())
 	case field.Kind() == protoreflect.StringKind && isDecimal(parent, field):
-		return parseDecimal
+		return decimalParser(parent, field)
 	case message == nil:
 		return scalarParser(field.Kind())
 	case !isWellKnown(message):
@@ -93,31 +92,6 @@ func within[T int64 | float64](row *table.Row, column string, value, least, most
 	}
 
 	return value
-}
-
-// isDecimal reports whether the rules of a string field accept only decimal numbers, as those of Money's amount do.
-// It tries some values, because a rule can be any regular expression or CEL.
-func isDecimal(parent protoreflect.Message, field protoreflect.FieldDescriptor) bool {
-	accepts := func(text string) bool {
-		probe := parent.New()
-		probe.Set(field, protoreflect.ValueOfString(text))
-		return !slices.ContainsFunc(codec.Validate(probe.Interface()), func(violation event.FieldError) bool {
-			return violation.Field == field.JSONName()
-		})
-	}
-
-	return accepts("12") && accepts("12.50") && !slices.ContainsFunc([]string{"12,50", "ab", "a1", "1.2.3"}, accepts)
-}
-
-// paddedCode matches a value such as 008.45, which is a code whose zeros matter rather than an amount.
-var paddedCode = regexp.MustCompile(`^0\d+(\.\d+)?$`)
-
-func parseDecimal(row *table.Row, column string) protoreflect.Value {
-	if text := row.Text(column); strings.HasPrefix(text, "0") && paddedCode.MatchString(text) {
-		return protoreflect.ValueOfString(text)
-	}
-
-	return protoreflect.ValueOfString(row.Decimal(column))
 }
 
 func enumParser(enum protoreflect.EnumDescriptor) parser {

@@ -95,7 +95,9 @@ func (c Converter[Row, Result]) groupAt(first *table.Row, rowsOf rowsFunc) (grou
 }
 
 func (c Converter[Row, Result]) keyOf(row *table.Row) (string, error) {
-	key, err := usercode.CatchResult(func() (string, error) { return c.Key(c.Wrap(row)), nil })
+	key, err := usercode.CatchResult(func() (string, error) {
+		return row.AsKey(func() string { return c.Key(c.Wrap(row)) }), nil
+	})
 	if err == nil && key == "" {
 		row.Fail("", "its key is empty")
 	}

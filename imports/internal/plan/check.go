@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strings"
 
+	"golang.org/x/text/unicode/norm"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -188,7 +189,7 @@ func (c *checker) encode(source imports.Command, line int64) (Command, error) {
 		err = fmt.Errorf("its command has %d bytes; at most %d are allowed (processor.event_bytes)",
 			len(command.Body), limit)
 	}
-	if err := cmp.Or(err, event.CheckStreamID(command.Stream), command.Metadata.Check()); err != nil {
+	if err := cmp.Or(err, checkStream(command.Stream), command.Metadata.Check()); err != nil {
 		return command, &table.Error{Line: line, Message: err.Error()}
 	}
 
@@ -204,6 +205,15 @@ func (c *checker) encode(source imports.Command, line int64) (Command, error) {
 	}
 
 	return command, rowErr
+}
+
+// checkStream also refuses an ID that looks like that of another stream, but encodes its accents differently.
+func checkStream(id event.StreamID) error {
+	if strings.Contains(string(id), "_x") && !norm.NFC.IsNormalString(id.Unescape()) {
+		return fmt.Errorf("the stream %q is not in Unicode's normal form C; the import must read it with Row.ID", id)
+	}
+
+	return event.CheckStreamID(id)
 }
 
 func violationsOf(target *aggregates.Type, body proto.Message, encoded []byte) []event.FieldError {

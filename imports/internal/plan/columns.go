@@ -16,14 +16,14 @@ import (
 // Columns describes an import without code, in which the columns of a row become the fields of one command.
 type Columns struct {
 	Command protoreflect.MessageType
-	// Stream, Key and Time name columns. The default of Key is Stream. Without Time, all rows have FixedTime.
+	// Stream, Key and Time name columns. Without Time, all rows have FixedTime.
 	Stream, Time string
 	Key          []string
 	FixedTime    time.Time
 	IDs          IDFormat
-	// Ignored and Renamed are those of fields.Options.
-	Ignored []string
-	Renamed map[string]string
+	// Only, Ignored and Renamed are those of fields.Options.
+	Only, Ignored []string
+	Renamed       map[string]string
 }
 
 // Required returns the columns that a file must have.
@@ -38,8 +38,9 @@ func (c Columns) Required() []string {
 
 // Configure sets ColumnOf and the functions of the Spec, for a file with a header.
 func (c Columns) Configure(cfg *Config, header []string) error {
-	options := fields.Options{Other: slices.Concat(c.Required(), c.Ignored), Ignored: c.Ignored, Renamed: c.Renamed}
-	mapping, err := fields.New(c.Command, header, options)
+	mapping, err := fields.New(c.Command, header, fields.Options{
+		Other: slices.Concat(c.Required(), c.Ignored), Only: c.Only, Ignored: c.Ignored, Renamed: c.Renamed,
+	})
 	if err != nil {
 		return err
 	}
@@ -48,10 +49,6 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 	key := slices.SortedFunc(slices.Values(c.Key), func(a, b string) int {
 		return strings.Compare(table.Key(a), table.Key(b))
 	})
-	if len(key) == 0 {
-		key = []string{c.Stream}
-	}
-
 	readers := make([]func(*table.Row) string, len(key))
 	for i, column := range key {
 		readers[i] = c.keyReader(column, mapping)
@@ -60,9 +57,15 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 	cfg.ColumnOf = mapping.ColumnOf
 	cfg.Spec.Key = func(row *imports.Row) string {
 		parts := make([]string, len(key))
+		isEmpty := true
 		for i, read := range readers {
-			requireValue((*table.Row)(row), key[i])
-			parts[i] = read((*table.Row)(row))
+			if strings.TrimSpace(row.Text(key[i])) != "" {
+				parts[i], isEmpty = read((*table.Row)(row)), false
+			}
+		}
+
+		if isEmpty {
+			row.Fail(key[0], "it is empty, but identifies the row")
 		}
 
 		return strings.Join(parts, "\x00")
@@ -80,15 +83,18 @@ func (c Columns) keyReader(column string, mapping *fields.Mapping) func(*table.R
 	case name == table.Key(c.Time):
 		return func(row *table.Row) string { return fields.CanonicalTime(row, column) }
 	case name == table.Key(c.Stream) || canonical == nil:
-		return func(row *table.Row) string { return c.IDs.read(row, column) }
+		return func(row *table.Row) string { return c.IDs.read(row, column, row.Text(column)) }
 	default:
 		return canonical
 	}
 }
 
 func (c Columns) commandOf(row *table.Row, mapping *fields.Mapping) imports.Command {
-	requireValue(row, c.Stream)
-	stream := event.StreamIDOf(c.IDs.read(row, c.Stream))
+	stream := event.StreamIDOf(c.IDs.read(row, c.Stream, row.ID(c.Stream)))
+	if stream == "" {
+		row.Fail(c.Stream, "it is empty, but identifies the stream")
+	}
+
 	command := imports.Command{Stream: stream, Body: mapping.Read(row), Time: c.FixedTime}
 	if err := event.CheckStreamID(command.Stream); err != nil {
 		row.Fail(c.Stream, "%v", err)
@@ -98,10 +104,4 @@ func (c Columns) commandOf(row *table.Row, mapping *fields.Mapping) imports.Comm
 	}
 
 	return command
-}
-
-func requireValue(row *table.Row, column string) {
-	if strings.TrimSpace(row.Text(column)) == "" {
-		row.Fail(column, "it is empty, but identifies the row or its stream")
-	}
 }

@@ -20,10 +20,10 @@ const (
 // first group is the integer part.
 var formattedNumber = regexp.MustCompile(`^([1-9]\d{0,2}(?:[.,'’ \x{a0}\x{202f}]\d{3})+|0|[1-9]\d*)([.,]00?)?$`)
 
-// read returns the text of a cell that identifies a row or a stream. Another spelling would be another row, which would
-// take effect again. But 1.100 can also be the number of an account, so read does not guess.
-func (f IDFormat) read(row *table.Row, column string) string {
-	text := strings.TrimSpace(row.Text(column))
+// read returns the ID for the text of a cell that identifies a row or a stream. Another spelling would be another row,
+// which would take effect again. But 1.100 can also be the number of an account, so read does not guess.
+func (f IDFormat) read(row *table.Row, column, text string) string {
+	text = strings.TrimSpace(text)
 	if f == IDsAreText || !strings.ContainsAny(text, ".,'’ \u00a0\u202f") {
 		return text
 	}

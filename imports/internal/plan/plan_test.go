@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
@@ -56,6 +57,7 @@ func TestAKeyDependsNeitherOnSpellingsNorOnTheOrderOfFlags(t *testing.T) {
 		"id", "day", "price.amount", "quantity", "sku"))
 	assert.Equal(t, want, keyOf("SKU;Day;Price.Amount;Quantity;ID\n1.0;1.12.2010;2,5;1 200; 007",
 		"SKU", "Quantity", "price.amount", "day", "ID"))
+	assert.Equal(t, "\x00a\x00", keyOf("id,day,quantity\na,,", "id", "day", "quantity"), "parts can be empty")
 }
 
 func TestAnIDInTheFormatOfANumberIsNotGuessed(t *testing.T) {
@@ -66,7 +68,7 @@ func TestAnIDInTheFormatOfANumberIsNotGuessed(t *testing.T) {
 
 		for row, err := range file.Rows() {
 			require.NoError(t, err)
-			id := format.read(row, "id")
+			id := format.read(row, "id", row.Text("id"))
 			return id, row.Err()
 		}
 
@@ -89,4 +91,9 @@ func TestAnIDInTheFormatOfANumberIsNotGuessed(t *testing.T) {
 		expect(cell, "", cell)
 		expect(cell, IDsAreNumbers, cell)
 	}
+}
+
+func TestAStreamWhoseAccentsAreNotNormalizedIsRefused(t *testing.T) {
+	require.NoError(t, checkStream(event.StreamIDOf("Ren\u00e9")))
+	assert.ErrorContains(t, checkStream(event.StreamIDOf("Rene\u0301")), "Row.ID")
 }

@@ -15,6 +15,10 @@ const (
 	decimalComma
 	dayFirst
 	monthFirst
+	yearLast
+	yearFirst
+
+	lastStyle = yearFirst
 )
 
 // choice is a pair of conventions that exclude each other.
@@ -27,14 +31,16 @@ type choice struct {
 var (
 	decimalMark = choice{decimalPoint | decimalComma, "--decimal", "--decimal=point or --decimal=comma"}
 	dateOrder   = choice{dayFirst | monthFirst, "--date-order", "--date-order=dmy or --date-order=mdy"}
+	yearPlace   = choice{yearLast | yearFirst, "--date-order", "--date-order=dmy, --date-order=mdy or --date-order=ymd"}
 )
 
 // evidence is what the unambiguous values of a column show.
 type evidence struct {
-	styles     style
-	lines      map[style]int64 // the first line that shows each convention
-	currency   rune
-	currencies bool // whether there is more than one currency symbol
+	styles      style
+	lines       map[style]int64 // the first line that shows each convention
+	currency    rune
+	currencies  bool // whether there is more than one currency symbol
+	hasLongCode bool // whether a number has more significant digits than a spreadsheet keeps
 }
 
 // evidenceOf scans the file once for each column.
@@ -56,6 +62,7 @@ func (f *File) scanEvidence(column string) (evidence, error) {
 			text := strings.TrimSpace(c.text)
 			if n, ok := parseNumber(text); ok {
 				shown |= n.shows
+				e.hasLongCode = e.hasLongCode || isDigits(text) && len(strings.Trim(text, "0")) > spreadsheetDigits
 				e.currency = cmp.Or(e.currency, n.currency)
 				e.currencies = e.currencies || n.currency != 0 && n.currency != e.currency
 			} else if t, err := parseTime(text); err == nil {
@@ -63,7 +70,7 @@ func (f *File) scanEvidence(column string) (evidence, error) {
 			}
 		}
 
-		for convention := decimalPoint; convention <= monthFirst; convention <<= 1 {
+		for convention := decimalPoint; convention <= lastStyle; convention <<= 1 {
 			if shown&^e.styles&convention != 0 {
 				e.lines[convention] = row.place.Line
 			}
@@ -99,6 +106,7 @@ func (f *File) resolve(column string, c choice, usual style) (style, error) {
 		return 0, fmt.Errorf("is ambiguous, and lines %d and %d of the column contradict each other; "+
 			"correct the column, and use %s", e.lines[one], e.lines[c.both&^one], c.flags)
 	default:
+		f.remark(remark{column: column, convention: known})
 		return known, nil
 	}
 }

@@ -5,36 +5,14 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/text/encoding"
-
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 )
-
-// DateOrder says whether 01/02/2024 begins with the day or with the month.
-type DateOrder string
-
-// The orders of dates. With the empty order, the values of each column decide.
-const (
-	DayFirst   DateOrder = "dmy"
-	MonthFirst DateOrder = "mdy"
-)
-
-// Options describe a file.
-type Options struct {
-	Columns   []string          // the columns that the file must have; at least one
-	Encoding  encoding.Encoding // nil means UTF-8
-	Decimal   rune              // '.' or ','; with 0, the values of each column decide
-	DateOrder DateOrder
-	Null      []string // cells of CSV that stand for no value, such as NULL
-	// Zone is that of plain dates, and of times without an offset. nil means UTC, except that a file of refused rows
-	// keeps the zone of its original.
-	Zone *time.Location
-}
 
 // Place locates a row.
 type Place struct {
@@ -49,10 +27,14 @@ type File struct {
 	size   int64
 	opts   Options
 	stated style // what the options say
+	layout dateLayout
 
 	separator rune    // that of CSV, or whitespace, or jsonLines
 	header    *header // nil for JSON Lines
 	start     Place   // where the rows begin
+	skipped   []SkippedLine
+	accented  string   // the first value that is not ASCII
+	remarks   sync.Map // a set of remark
 
 	readers   sync.Pool // for RowAt
 	evidence  sync.Map  // from the Key of a column to a func() (evidence, error)
@@ -68,19 +50,21 @@ func Open(r io.Reader, opts Options) (*File, error) {
 		return nil, err
 	}
 
+	layout, err := parseLayout(opts.DateLayout)
+	if err != nil {
+		return nil, err
+	}
+
 	text, err := spill.NewFile("cqrsflow-import-*")
 	if err != nil {
 		return nil, temporaryFileError(err)
 	}
 
-	f := &File{text: text, opts: opts, stated: stated}
+	f := &File{text: text, opts: opts, stated: stated, layout: layout}
 	f.readers.New = func() any { return f.newReader(f.separator) }
 	f.shape = sync.OnceValues(f.scanShape)
 	f.notedZone = sync.OnceValues(f.scanZone)
-	if f.size, err = copyText(text, r, opts.Encoding); err == nil {
-		err = f.findFormat()
-	}
-	if err != nil {
+	if err := f.load(r); err != nil {
 		text.Discard()
 		return nil, err
 	}
@@ -88,19 +72,16 @@ func Open(r io.Reader, opts Options) (*File, error) {
 	return f, nil
 }
 
-func (o Options) style() (style, error) {
-	mark, isMark := map[rune]style{0: 0, '.': decimalPoint, ',': decimalComma}[o.Decimal]
-	order, isOrder := map[DateOrder]style{"": 0, DayFirst: dayFirst, MonthFirst: monthFirst}[o.DateOrder]
-	switch {
-	case len(o.Columns) == 0:
-		return 0, fmt.Errorf("%w: at least one column must be named, to find the header", event.ErrInvalid)
-	case !isMark:
-		return 0, fmt.Errorf("%w: the decimal mark %q is neither a point nor a comma", event.ErrInvalid, o.Decimal)
-	case !isOrder:
-		return 0, fmt.Errorf("%w: the date order %q is neither dmy nor mdy", event.ErrInvalid, o.DateOrder)
+func (f *File) load(r io.Reader) (err error) {
+	var sample accentFinder
+	if f.size, err = copyText(io.MultiWriter(f.text, &sample), r, f.opts.Encoding); err != nil {
+		return err
+	}
+	if f.accented, err = sample.valueIn(f.text); err != nil {
+		return err
 	}
 
-	return mark | order, nil
+	return f.findFormat()
 }
 
 // Close frees the temporary copy.
@@ -109,28 +90,46 @@ func (f *File) Close() error {
 	return nil
 }
 
-// Columns returns the names in the header, as they are spelled. It returns nil for JSON Lines.
+// Columns returns the names in the header, as they are spelled, and the fixed columns. It returns nil for JSON Lines.
 func (f *File) Columns() []string {
 	if f.header == nil {
 		return nil
 	}
 
-	return slices.Clone(f.header.columns)
+	return f.withFixed(f.header.columns)
+}
+
+func (f *File) withFixed(columns []string) []string {
+	return slices.Concat(columns, slices.Sorted(maps.Keys(f.opts.Fixed)))
 }
 
 // Rows returns the data rows in order. A row may be kept. In place of a malformed row, it yields nil and an [*Error],
 // and continues if it can find the next row. Any other error ends the sequence.
 func (f *File) Rows() iter.Seq2[*Row, error] {
 	return func(yield func(*Row, error) bool) {
-		for row, err := range f.uncheckedRows() {
+		emit := func(row *Row, err error, isLast bool) bool {
 			if err == nil {
-				if err = f.checkShape(row); err != nil {
+				if err = f.checkShape(row, isLast); err != nil {
 					row = nil
 				}
 			}
-			if !yield(row, err) || err != nil && !isMistake(err) {
+
+			return yield(row, err) && (err == nil || isMistake(err))
+		}
+
+		// Each row is held back until the next one has been read, because the last one is checked for totals.
+		var held *Row
+		var heldErr error
+		for row, err := range f.uncheckedRows() {
+			if (held != nil || heldErr != nil) && !emit(held, heldErr, false) {
 				return
 			}
+
+			held, heldErr = row, err
+		}
+
+		if held != nil || heldErr != nil {
+			emit(held, heldErr, true)
 		}
 	}
 }

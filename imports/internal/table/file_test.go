@@ -88,6 +88,10 @@ func TestEachWayToSaveATableGivesTheSameRows(t *testing.T) {
 		"separator at ends":   header + "1,é,2.55,\n2,b,3.00,\n",
 		"row numbers":         ",id,StockCode,price\n0,1,é,2.55\n1,2,b,3.00\n",
 		"decomposed accent":   header + "1,e\u0301,2.55\n2,b,3.00\n",
+		"blanks after quotes": header + "\"1\"\t,\"é\" ,\"2.55\"\t\n2,b,3.00\n",
+		"tabs and quotes":     "id\tStockCode\tprice\n\"1\" \t\"é\"\t2.55\n2\tb\t3.00\n",
+		"repeated name":       "id,unit,StockCode,Unit,price\n1,a,é,b,2.55\n2,a,b,b,3.00\n",
+		"unnamed columns":     "id,,StockCode,price,\n1,x,é,2.55,y\n2,,b,3.00,\n",
 		"JSON Lines": `{"id":1,"stock_code":"\u00e9","price":2.55}` + "\r\n \n" +
 			`{"price":"3.00","ID":"2","stockCode":"b"}`,
 	} {
@@ -100,7 +104,7 @@ func TestEachWayToSaveATableGivesTheSameRows(t *testing.T) {
 				assert.Equal(t, row, again)
 
 				got = append(got,
-					fmt.Sprintln(row.Place().Number, row.Int("id"), row.Text("StockCode"), row.Decimal("price")))
+					fmt.Sprintln(row.Place().Number, row.Int("id"), row.ID("StockCode"), row.Decimal("price")))
 				require.NoError(t, row.Err())
 			}
 
@@ -123,7 +127,8 @@ func TestOpenSaysWhyItRefusesAFile(t *testing.T) {
 		"id,n\r\n1,2\r\nM\xfcller,3":       "line 3: the text is not valid UTF-8",
 		"i\x00d\x00,\x00x\x00":             "--encoding=utf-16le",
 		"Sales\nid;count\n1;2\n":           `lacks "n": line 2 has "id", "count"`,
-		"id,n,Stock Code,stock_code\n":     `line 1: the columns "Stock Code" and "stock_code" have the same name`,
+		"id,n,N\n":                         "line 1, column n: several columns have this name",
+		"No,n\na,1\nid,n\nb,2\n":           "line 1: it looks like a row of a table, but the header with the required columns is line 3",
 		"id\tn x\n1\t2 3\n":                `lacks "n": line 1 has "id", "n x"`,
 		"[\n {\"id\":1}\n]":                "JSON array",
 		`{"id":1,"count":2}`:               `no row has the members "n"; line 1 has "id", "count"`,
@@ -150,7 +155,8 @@ func TestAMalformedRowIsReportedWithItsLineAndReadingContinues(t *testing.T) {
 		"\ufeffn,id,note": "repeats the header",
 		"Subtotal,12,":    "totals",
 		`x,"2"5,a`:        "a quoted cell is not closed",
-		`5" x,2,"a`:       "a quoted cell is not closed",
+		`5" x,2,"a"b`:     "a quoted cell is not closed",
+		`x,"2" 5,a`:       "a quoted cell is not closed",
 	} {
 		got := outline(open(t, "id,n,note\n\na,1,\"two\r\nlines\"\n"+row+"\nz,3,5\" nails\n", Options{}))
 		require.Len(t, got, 3, row)
@@ -160,9 +166,21 @@ func TestAMalformedRowIsReportedWithItsLineAndReadingContinues(t *testing.T) {
 	}
 }
 
-func TestAValueWithoutAColumnNameIsRefused(t *testing.T) {
-	assert.Equal(t, []string{"line 2: cell 3 has a value, but its column has no name in the header"},
-		outline(open(t, "id,price,\na,2,55\n", Options{})))
+func TestTheRestOfASplitCellDoesNotPassForAnUnnamedColumn(t *testing.T) {
+	for _, text := range []string{"id,price,\na,2,55\n", "id,name,\na,Lee,Ann\nb,Kim\n"} {
+		assert.Contains(t, outline(open(t, text, Options{}))[0], "line 2: cell 3 has a value, but its column has no name")
+	}
+}
+
+func TestARepeatedColumnCannotBeRead(t *testing.T) {
+	f := open(t, "id,Stock Code,stock_code\na,,2\n", Options{})
+	for _, read := range []func(*Row){
+		func(r *Row) { r.Has("StockCode") }, func(r *Row) { r.Text("stock_code") }, func(r *Row) { r.Int("stock code") },
+	} {
+		row := rowsOf(t, f)[0]
+		read(row)
+		assert.ErrorContains(t, row.Err(), "several columns have this name")
+	}
 }
 
 func TestAnUnclosedQuoteDoesNotSwallowRowsSilently(t *testing.T) {
@@ -170,16 +188,96 @@ func TestAnUnclosedQuoteDoesNotSwallowRowsSilently(t *testing.T) {
 	require.Len(t, got, 2)
 	assert.Contains(t, got[0], "line 2: a quoted cell is not closed")
 	assert.Equal(t, "5 d", got[1])
+
+	got = outline(open(t, "id,note\n5\" x,\"open\nb,x\n", Options{}))
+	assert.Equal(t, []string{"line 2: " + errQuote.Error()}, got)
 }
 
 func TestTotalsAreToldFromData(t *testing.T) {
-	assert.Equal(t, []string{"2 a", "line 3: the row looks like a row of totals; delete it"},
-		outline(open(t, "id;n\na;1,5\nSumme:;1,5\n;\n", Options{})))
-	assert.Equal(t, []string{"2 a", "line 3: the row looks like a row of totals; delete it"},
-		outline(open(t, "id,name,n\na,lamp,6\nSumme,1 Artikel,6\n", Options{})))
-	assert.Equal(t, []string{"2 Total", "3 a"}, outline(open(t, "id,n\nTotal,1\na,2\n", Options{})))
-	assert.Equal(t, []string{"2 a", "3 Total"}, outline(open(t, "id,n\na,x\nTotal,y\n", Options{})))
-	assert.Equal(t, []string{"2 total", "3 total"}, outline(open(t, "id,n\ntotal,1\ntotal,2\n", Options{})))
+	for text, line := range map[string]int{
+		"id;n\na;1,5\nSumme:;1,5\n;\n":                   3,
+		"id,name,n\na,lamp,6\nSumme,1 Artikel,6\n":       3,
+		"id,n\na,5\nb,6\nTotal EUR,12\n":                 4,
+		"id,n\na,5\nNorth Total,5\nb,6\nc,7\n":           3,
+		"id;n;m\na;0,1;2\nb;0,2;\nc;1;3\nYhteensä;1,3;5": 5,
+		"id,n\na1,5\nb1,-6\n合計,-1\n":                     4,
+	} {
+		want := fmt.Sprintf("line %d: the row looks like a row of totals; delete it, or use --as-is if it is data", line)
+		assert.Contains(t, outline(open(t, text, Options{})), want, text)
+		rowsOf(t, open(t, text, Options{AsIs: true}))
+	}
+
+	for _, text := range []string{
+		"id,n\nTotal,1\na,2\n", "id,n\na,x\nTotal,y\n", "id,n\ntotal,1\ntotal,2\n",
+		"id,city,n\na,Rome,1\nTotal Care,Oslo,2\nc,Bern,9\n",
+		"id,n\na,10\nb,20\nc,30\n", "id,n\na,5\nb,6\na,11\n", "id,n\na-1,5\na-2,6\na-3,11\n",
+		"id,n,m\na,5,1\nb,6,1\nc,11,1\n", "id,n,day\na,5,\nb,6,\nc,11,2024-01-31\n", "id,n\na,0\nb,0\nc,0\n",
+	} {
+		rowsOf(t, open(t, text, Options{}))
+	}
+}
+
+func TestTheReadingShowsWhatWasSkippedAndDecided(t *testing.T) {
+	text := "sep=;\nExport;;;\n;;;\nAccount:;12;;\nid;;n;day;note\na;x;1.234;02.01.2024;Zoë Lee\nb;;2,5;;\n"
+	f := open(t, text, Options{Zone: zone(t, "Europe/Berlin")})
+	row := rowsOf(t, f)[0]
+	row.Decimal("n")
+	row.Time("day")
+	assert.Equal(t, Reading{
+		Format: "CSV with semicolons", HeaderLine: 5, Accented: "Zoë Lee",
+		Skipped: []SkippedLine{{2, "Export"}, {4, "Account:;12"}},
+		Remarks: []string{
+			"Column 2 has no name, and was not read", "Dates and times without an offset are in Europe/Berlin",
+			`The column "day" was read as: day first`, `The column "n" was read as: decimal comma`,
+		},
+	}, f.Reading())
+}
+
+func TestOptionsDescribeTheTable(t *testing.T) {
+	names := []string{"id", "n"}
+	for text, opts := range map[string]Options{
+		"No,n\nx,1\nid,n\na,2.5\n":    {Skip: 2},
+		"\n\n\na;2.5;\n":              {Header: names},
+		"Title\n\nA1,A2\na,2.5\n":     {Header: names, Skip: 3},
+		"\n\n\n a  2.5\n":             {Header: names},
+		"sep=;\n\n\na;2,5\n":          {Header: names},
+		"Title\n\n\n{\"id\":\"a\"}\n": {Skip: 1},
+	} {
+		f := open(t, text, opts)
+		require.Equal(t, []string{"4 a"}, outline(f), text)
+
+		again := open(t, refused(t, f, "no", rowsOf(t, f)...), opts)
+		assert.Equal(t, "a", rowsOf(t, again)[0].Text("id"), "the refused rows are read with the same options")
+	}
+
+	for want, opts := range map[string]Options{
+		"--skip leaves no rows":    {Skip: 2},
+		"--skip is negative":       {Skip: -1},
+		"both ',' and ';'":         {Header: names, Skip: 1},
+		"--header names 4 columns": {Header: []string{"id", "b", "c", "d"}},
+		`--header lacks "id"`:      {Header: []string{"a", "b"}},
+		`--set names "N"`:          {Fixed: map[string]string{"N": "1"}},
+		"to find the header":       {Fixed: map[string]string{"ID": "1"}},
+		"must have one of YYYY":    {DateLayout: "YYMM"},
+	} {
+		opts.Columns = []string{"id"}
+		_, err := Open(strings.NewReader("id;n\na;2,5\n"), opts)
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+func TestAFixedColumnHasItsValueInEveryRow(t *testing.T) {
+	opts := Options{Columns: []string{"id", "Account"}, Fixed: map[string]string{"account": "a-1"}}
+	for _, text := range []string{"id,n\nx,1\n", `{"id":"x","n":1}`} {
+		f := open(t, text, opts)
+		again := open(t, refused(t, f, "no", rowsOf(t, f)...), opts)
+		for _, row := range append(rowsOf(t, f), rowsOf(t, again)...) {
+			assert.Equal(t, []string{"id", "n", "account"}, row.Columns())
+			assert.Equal(t, "a-1", row.Text("ACCOUNT"))
+		}
+	}
+
+	assert.Contains(t, outline(open(t, `{"id":"x","account":"b"}`, opts))[0], `--set names "account"`)
 }
 
 func TestAMalformedLineOfJSONIsReportedAndReadingContinues(t *testing.T) {
@@ -259,7 +357,7 @@ func TestTheCopyHasNoName(t *testing.T) {
 }
 
 func FuzzRowsSurviveTheWriter(f *testing.F) {
-	for _, seed := range []string{"id;n\n'=1;1.234\nb;2,5\n", "id n\n1 01/02/03\n", `{"id":"a","n":{"m":[1]}}`} {
+	for _, seed := range []string{"id;n\n'=1;1.234\nb;2,5\n", "id n\n1 01/02/03\n", "id,n\n\"-1;'=2\",-1;\n", `{"id":"a","n":{"m":[1]}}`} {
 		f.Add(seed)
 	}
 

@@ -1,8 +1,7 @@
 package table
 
 import (
-	"errors"
-	"io"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,23 +31,92 @@ func (f *File) findFormat() error {
 		return temporaryFileError(err)
 	}
 
-	switch head := string(buffer); {
-	case strings.TrimSpace(head) == "" && f.size <= maxRowBytes:
+	head := string(buffer)
+	if firstLine, _, _ := strings.Cut(head, "\n"); strings.Contains(firstLine, reasonColumn) {
+		f.opts.Skip, f.opts.Header = 0, nil
+	}
+
+	f.start = Place{Line: 1, Number: 1}
+	for line := range strings.Lines(head) {
+		if f.start.Line > int64(f.opts.Skip) {
+			break
+		}
+
+		f.skipLine(line)
+	}
+
+	switch table := head[f.start.Offset:]; {
+	case strings.TrimSpace(table) == "" && f.opts.Skip > 0:
+		return errorAt(0, "--skip leaves no rows in the first 4 MiB of the file")
+	case strings.TrimSpace(table) == "" && f.size <= maxRowBytes:
 		return errorAt(0, "the file is empty")
-	case jsonArray.MatchString(head):
+	case jsonArray.MatchString(table):
 		return errorAt(0, "the file is a JSON array, but must have one object on each line; "+
 			"jq -c '.[]' converts it to JSON Lines")
-	case jsonObject.MatchString(head):
-		f.separator, f.start = jsonLines, Place{Line: 1, Number: 1}
+	case jsonObject.MatchString(table) && f.opts.Header != nil:
+		return errorAt(0, "--header is for CSV, but the file has JSON Lines")
+	case jsonObject.MatchString(table):
+		f.separator = jsonLines
 		return f.checkMembers()
 	default:
-		return f.findHeader(head)
+		return f.findColumns(table, separatorsOf(head))
 	}
+}
+
+// skipLine moves the start of the rows past the line at which it is.
+func (f *File) skipLine(line string) {
+	hasText := strings.Trim(line, csvSeparators+" \"\n") != "" && !separatorHint.MatchString(line)
+	if hasText && len(f.skipped) < headerLines {
+		text := fmt.Sprintf("%.80s", strings.TrimRight(line, csvSeparators+" \n"))
+		f.skipped = append(f.skipped, SkippedLine{f.start.Line, text})
+	}
+
+	f.start.Offset += int64(len(line))
+	f.start.Line++
+}
+
+func separatorsOf(head string) string {
+	if hint := separatorHint.FindStringSubmatch(head); hint != nil {
+		return hint[1]
+	}
+
+	return csvSeparators
+}
+
+// findColumns sets the separator and the header of CSV. head is the text at the start of the rows.
+func (f *File) findColumns(head, separators string) (err error) {
+	if f.opts.Header == nil {
+		err = f.findHeader(head, separators)
+	} else {
+		err = f.useStatedHeader(head, separators)
+	}
+	if err != nil {
+		return err
+	}
+
+	for _, column := range f.opts.stored() {
+		if f.header.repeated[Key(column)] {
+			return &Error{Line: f.header.line, Column: column, Message: repeatedName}
+		}
+	}
+
+	return f.checkFixed(f.header, f.header.line)
+}
+
+// checkFixed refuses a fixed value that would replace those of a column.
+func (f *File) checkFixed(h *header, line int64) error {
+	for column := range f.opts.Fixed {
+		if _, exists := h.index(column); exists {
+			return errorAt(line, "--set names %.60q, but the file has such a column", column)
+		}
+	}
+
+	return nil
 }
 
 // checkMembers refuses JSON Lines in which no row has one of the required columns.
 func (f *File) checkMembers() error {
-	missing := slices.Clone(f.opts.Columns)
+	missing := f.opts.stored()
 	var first *Row
 	err := f.scan(func(row *Row) bool {
 		if first == nil {
@@ -64,111 +132,6 @@ func (f *File) checkMembers() error {
 
 	return errorAt(0, "no row has the members %s; line %d has %s",
 		list(missing), first.place.Line, list(first.Columns()))
-}
-
-// candidate is a line that has been split with one separator, to see whether it is the header.
-type candidate struct {
-	separator rune
-	names     []string
-	missing   []string
-	line      int64
-	next      Place
-}
-
-func (c candidate) isCloserThan(other candidate) bool {
-	if len(c.missing) != len(other.missing) {
-		return len(c.missing) < len(other.missing)
-	}
-
-	return len(withoutEmpty(c.names)) > len(withoutEmpty(other.names))
-}
-
-func (f *File) findHeader(head string) error {
-	separators := csvSeparators
-	if hint := separatorHint.FindStringSubmatch(head); hint != nil {
-		separators = hint[1]
-	}
-
-	best, err := f.closestLine(head, separators)
-	if err != nil {
-		return err
-	}
-	if len(best.missing) > 0 {
-		spaced, err := f.closestLine(head, string(whitespace))
-		if err != nil {
-			return err
-		}
-		if len(spaced.missing) < len(best.missing) {
-			best = spaced
-		}
-	}
-
-	switch {
-	case len(best.missing) == 0:
-		f.separator, f.start = best.separator, best.next
-		f.header, err = newHeader(best.names, best.line)
-		if err == nil && f.header.reason >= 0 {
-			f.header, err = newHeader(mapped(best.names, unescapeFormula), best.line)
-		}
-		return err
-	case strings.Contains(head, "\x00"):
-		return errorAt(0, "the file is not text, or needs an encoding such as --encoding=utf-16le")
-	case !strings.Contains(head, "\n"):
-		return errorAt(1, "%v", errTooLong)
-	case best.line == 0:
-		return errorAt(0, "the file has no header with the columns %s", list(best.missing))
-	default:
-		return errorAt(0, "the header lacks %s: line %d has %s, and none of the first %d lines has more of the "+
-			"required columns", list(best.missing), best.line, list(withoutEmpty(best.names)), headerLines)
-	}
-}
-
-// closestLine returns the first line that has all required columns, or else the line that lacks the fewest.
-func (f *File) closestLine(head, separators string) (candidate, error) {
-	var readers []*reader
-	for _, separator := range separators {
-		readers = append(readers, f.newReader(separator))
-	}
-
-	best, place := candidate{missing: f.opts.Columns}, Place{Line: 1, Number: 1}
-	for line := range strings.Lines(head) {
-		for _, reader := range readers {
-			if reader.separator == whitespace && strings.ContainsAny(line, csvSeparators) {
-				continue // The spaces are inside the names of CSV columns.
-			}
-
-			reader.seek(place, f.size)
-			names, at, err := reader.record()
-			if err != nil && !errors.Is(err, io.EOF) && !isMistake(reader.explain(err, at)) {
-				return best, err
-			}
-			if err != nil {
-				continue // A title need not be valid CSV.
-			}
-
-			names = mapped(names, strings.TrimSpace)
-			c := candidate{reader.separator, names, missingIn(names, f.opts.Columns), at.Line, reader.next}
-			if c.isCloserThan(best) {
-				best = c
-			}
-		}
-
-		place.Offset += int64(len(line))
-		place.Line++
-		// A line with a single value can be a title that happens to equal the only required column.
-		if len(best.missing) == 0 && len(withoutEmpty(best.names)) > 1 || place.Line > headerLines {
-			break
-		}
-	}
-
-	return best, nil
-}
-
-func missingIn(names, required []string) []string {
-	keys := mapped(withoutEmpty(names), func(name string) string { return Key(unescapeFormula(name)) })
-	return slices.DeleteFunc(slices.Clone(required), func(column string) bool {
-		return slices.Contains(keys, Key(unescapeFormula(column)))
-	})
 }
 
 func withoutEmpty(texts []string) (result []string) {

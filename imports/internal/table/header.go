@@ -14,39 +14,41 @@ import (
 // reasonColumn is the column that a [Writer] adds.
 const reasonColumn = "import_error"
 
+const repeatedName = "several columns have this name; rename one, or replace the header with --skip and --header"
+
 // header has the names of the cells of a row: the header of CSV, or the names of the members of a JSON object.
 type header struct {
-	names   []string       // one for each cell; can be empty
-	columns []string       // names, without the empty ones and reasonColumn
-	indexes map[string]int // by Key, for columns
-	reason  int            // the index of reasonColumn, or -1
-	width   int            // the number of cells up to the last one that has a name
+	line     int64           // 0 if the names are not in the file
+	names    []string        // one for each cell; can be empty
+	columns  []string        // names, without repetitions, the empty ones and reasonColumn
+	indexes  map[string]int  // by Key, for columns
+	repeated map[string]bool // by Key; these columns cannot be read
+	reason   int             // the index of reasonColumn, or -1
+	width    int             // the number of cells up to the last one that has a name
 }
 
-func newHeader(names []string, line int64) (*header, error) {
-	h := &header{names: names, indexes: map[string]int{}, reason: -1}
+func newHeader(names []string, line int64) *header {
+	h := &header{line: line, names: names, indexes: map[string]int{}, repeated: map[string]bool{}, reason: -1}
 	reasonKey := Key(reasonColumn)
 	for i, name := range names {
 		if name == "" {
 			continue
 		}
 
+		h.width = i + 1
 		key := Key(name)
-		if first, isTaken := h.indexes[key]; isTaken {
-			return nil, errorAt(line, "the columns %.60q and %.60q have the same name; rename or delete one",
-				names[first], name)
-		}
-
-		h.indexes[key], h.width = i, i+1
-		if key == reasonKey {
+		switch _, isTaken := h.indexes[key]; {
+		case key == reasonKey:
 			h.reason = i
-		} else {
+		case isTaken:
+			h.repeated[key] = true
+		default:
+			h.indexes[key] = i
 			h.columns = append(h.columns, name)
 		}
 	}
 
-	delete(h.indexes, reasonKey)
-	return h, nil
+	return h
 }
 
 func (h *header) index(column string) (int, bool) {

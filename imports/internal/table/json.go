@@ -19,7 +19,7 @@ type objectParser struct {
 	last    *header // Most rows have the same members as the previous row, and share its header.
 }
 
-func (p *objectParser) parse(object string, row *Row) (err error) {
+func (p *objectParser) parse(object string, row *Row) error {
 	p.input.Reset()
 	p.input.WriteString(object)
 	p.decoder.Reset(&p.input)
@@ -29,9 +29,10 @@ func (p *objectParser) parse(object string, row *Row) (err error) {
 	}
 
 	if p.last == nil || !slices.Equal(p.last.names, p.names) {
-		if p.last, err = newHeader(slices.Clone(p.names), row.place.Line); err != nil {
-			return err
-		}
+		p.last = newHeader(slices.Clone(p.names), row.place.Line)
+	}
+	if len(p.last.repeated) > 0 {
+		return errorAt(row.place.Line, "two members have the same name, apart from letter case and punctuation")
 	}
 
 	row.header = p.last

@@ -19,6 +19,7 @@ const (
 
 var styleNames = map[style]string{
 	decimalPoint: "decimal point", decimalComma: "decimal comma", dayFirst: "day first", monthFirst: "month first",
+	yearLast: "year last", yearFirst: "year first",
 }
 
 func styleNote(column string, convention style) string {
@@ -49,7 +50,7 @@ func (r *Row) withNotes(reason string) (string, error) {
 // styleNotes returns the notes for the ambiguous values of a row, or of a JSON object inside it.
 func (f *File) styleNotes(prefix string, object *Row) (notes []string, err error) {
 	const maxDepth = 8 // Each level parses its object again.
-	for _, column := range object.Columns() {
+	for _, column := range object.header.columns {
 		c := object.cell(column)
 		column = prefix + column
 
@@ -73,11 +74,16 @@ func (f *File) notesFor(column, text string) (notes []string, err error) {
 	var known style
 	if n, ok := parseNumber(text); ok && n.ambiguous != 0 {
 		known, err = f.known(column, decimalMark)
-	} else if t, invalid := parseTime(text); invalid == nil && t.isAmbiguous {
-		known, err = f.known(column, dateOrder)
+	} else if t, invalid := parseTime(text); invalid == nil && (t.isAmbiguous || t.isYearAmbiguous) {
+		var place style
+		if known, err = f.known(column, dateOrder); err == nil && t.isYearAmbiguous {
+			place, err = f.known(column, yearPlace)
+		}
+
+		known |= place
 	}
 
-	for convention := decimalPoint; convention <= monthFirst; convention <<= 1 {
+	for convention := decimalPoint; convention <= lastStyle; convention <<= 1 {
 		if known&convention != 0 {
 			notes = append(notes, styleNote(column, convention))
 		}

@@ -12,8 +12,6 @@ import (
 // maxDigits limits the length of a number, and its exponent. Every float64 fits.
 const maxDigits = 400
 
-var errRounded = errors.New("has probably been rounded by a spreadsheet; format the column so that it shows all digits")
-
 // number is an exact decimal number, and what its spelling shows.
 type number struct {
 	isNegative        bool

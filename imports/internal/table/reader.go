@@ -2,17 +2,20 @@ package table
 
 import (
 	"bufio"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"unicode"
 )
 
 // maxRowBytes limits the memory that a row takes, also if an unclosed quote makes the rest of the file one cell.
 const maxRowBytes = 4 << 20
 
-var errTooLong = errors.New("the row is longer than 4 MiB; check that each quote is closed")
+var (
+	errTooLong = errors.New("the row is longer than 4 MiB; check that each quote is closed")
+	errQuote   = errors.New(`a quoted cell is not closed, or has a quote that is not doubled ("")`)
+)
 
 // window reads a part of a file, and fails with errTooLong at a limit that moves with each row.
 type window struct {
@@ -39,22 +42,14 @@ type reader struct {
 	separator rune
 	window    window
 	buffer    *bufio.Reader
-	csv       *csv.Reader // reads from buffer without buffering again, so buffer knows its position
 	objects   objectParser
+	width     int   // the number of cells in the previous row, to allocate them at once
 	next      Place // of the next row, without a Length
 }
 
 func (f *File) newReader(separator rune) *reader {
 	r := &reader{file: f, separator: separator}
 	r.buffer = bufio.NewReaderSize(&r.window, bufferBytes)
-	r.csv = newCSVReader(r.buffer, separator)
-	return r
-}
-
-func newCSVReader(text io.Reader, separator rune) *csv.Reader {
-	r := csv.NewReader(text)
-	r.Comma, r.FieldsPerRecord = separator, -1
-	r.TrimLeadingSpace = separator != '\t' // It would also remove the tabs after empty cells.
 	return r
 }
 
@@ -118,17 +113,14 @@ func (r *reader) record() (cells []string, place Place, err error) {
 	r.next.Offset = r.window.offset - int64(r.buffer.Buffered())
 	r.next.Line += int64(lines)
 	place.Length = r.next.Offset - place.Offset
-	switch {
-	case errors.Is(err, csv.ErrBareQuote):
-		cells, err = r.withBareQuotes(place)
-	case errors.Is(err, errTooLong):
+	if errors.Is(err, errTooLong) {
 		r.seek(r.next, r.next.Offset) // The start of the next row is unknown.
 	}
 
 	return cells, place, err
 }
 
-// skipEmptyLines does what package csv would do without telling, so that a Place begins at its row.
+// skipEmptyLines makes a Place begin at its row.
 func (r *reader) skipEmptyLines() error {
 	for {
 		r.window.limit = r.next.Offset + maxRowBytes + int64(len("\n"))
@@ -143,37 +135,64 @@ func (r *reader) skipEmptyLines() error {
 	}
 }
 
+// csvRecord differs from package csv in that it allows blanks around a quoted cell, and quotes inside an unquoted one,
+// such as 5" nails. LazyQuotes allows both, but lets an unclosed quote swallow the following rows silently.
 func (r *reader) csvRecord() (cells []string, lines int, err error) {
-	cells, err = r.csv.Read()
-	if err == nil {
-		last := len(cells) - 1
-		from, _ := r.csv.FieldPos(0)
-		to, _ := r.csv.FieldPos(last)
-		return cells, 1 + to - from + strings.Count(cells[last], "\n"), nil
-	}
-
-	invalid, ok := errors.AsType[*csv.ParseError](err)
-	if !ok {
+	rest, err := r.buffer.ReadString('\n')
+	if err != nil {
 		return nil, 1, err
 	}
-	if r.window.offset == r.window.limit && r.buffer.Buffered() == 0 && r.window.offset < r.window.end {
-		return nil, 1, errTooLong // The mistake is in a line that the limit has cut off.
-	}
 
-	return nil, 1 + invalid.Line - invalid.StartLine, err
+	separator := byte(r.separator)
+	isBlank := func(c rune) bool { return c != r.separator && c != '\n' && unicode.IsSpace(c) }
+	cells = make([]string, 0, r.width)
+	for lines = 1; ; rest = rest[1:] {
+		var text string
+		if rest = strings.TrimLeftFunc(rest, isBlank); rest[0] == '"' {
+			if text, rest, err = r.quotedCell(rest[1:]); err != nil {
+				return nil, lines + strings.Count(text, "\n") - 1, err
+			}
+
+			lines += strings.Count(text, "\n")
+			rest = strings.TrimLeftFunc(rest, isBlank)
+		} else if end := strings.IndexByte(rest, separator); end >= 0 {
+			text, rest = rest[:end], rest[end:]
+		} else {
+			text, rest = rest[:len(rest)-1], "\n"
+		}
+
+		cells = append(cells, text)
+		if rest == "\n" {
+			r.width = len(cells)
+			return cells, lines, nil
+		}
+		if rest[0] != separator {
+			return nil, lines, errQuote
+		}
+	}
 }
 
-// withBareQuotes reads a row again that has a quote inside an unquoted cell, such as 5" nails. LazyQuotes is not used
-// for the whole file, because an unclosed quote would then silently swallow the following rows.
-func (r *reader) withBareQuotes(place Place) ([]string, error) {
-	lazy := newCSVReader(io.NewSectionReader(r.file.text, place.Offset, place.Length), r.separator)
-	lazy.LazyQuotes = true
-	cells, err := lazy.Read()
-	if err == nil && strings.HasSuffix(cells[len(cells)-1], "\n") {
-		return nil, csv.ErrQuote
+// quotedCell takes what follows an opening quote in its line. It returns the cell, and what follows the closing quote.
+// With an error, it returns the text that it has read.
+func (r *reader) quotedCell(line string) (text, rest string, err error) {
+	var cell strings.Builder
+	for {
+		text, rest, hasQuote := strings.Cut(line, `"`)
+		switch {
+		case !hasQuote:
+			cell.WriteString(text)
+			if line, err = r.buffer.ReadString('\n'); errors.Is(err, io.EOF) {
+				return cell.String(), "", errQuote
+			} else if err != nil {
+				return cell.String(), "", err
+			}
+		case rest[0] == '"':
+			cell.WriteString(line[:len(text)+1])
+			line = rest[1:]
+		default:
+			return cell.String() + text, rest, nil
+		}
 	}
-
-	return cells, err
 }
 
 // explain turns an error of record into an *Error, if the file is to blame.
@@ -181,10 +200,8 @@ func (r *reader) explain(err error, place Place) error {
 	switch {
 	case errors.Is(err, io.EOF):
 		return err
-	case errors.Is(err, errTooLong):
+	case errors.Is(err, errTooLong), errors.Is(err, errQuote):
 		return errorAt(place.Line, "%v", err)
-	case errors.Is(err, csv.ErrQuote):
-		return errorAt(place.Line, `a quoted cell is not closed, or has a quote that is not doubled ("")`)
 	default:
 		return fmt.Errorf("read the temporary copy of the file: %w", err)
 	}

@@ -23,6 +23,7 @@ type Row struct {
 	cells  []string
 	kinds  []jsontext.Kind // of the cells; nil for CSV
 	err    error
+	isKey  bool // whether AsKey is running
 }
 
 // cell is a value of a row. The zero value stands for an absent column.
@@ -36,6 +37,12 @@ func (c cell) exists() bool { return c.kind != 0 }
 
 func (r *Row) cell(column string) cell {
 	i, found := r.header.index(column)
+	if !found && r.file != nil { // A nested object has no file.
+		if fixed := r.file.opts.fixedCell(column); fixed.exists() {
+			return fixed
+		}
+	}
+
 	switch {
 	case !found && r.kinds != nil:
 		return r.nestedCell(column)
@@ -56,7 +63,7 @@ func (r *Row) cleanCells() (isEmpty bool) {
 	for i, text := range r.cells {
 		text = strings.TrimSpace(text)
 		if r.header.reason >= 0 {
-			text = unescapeFormula(text)
+			text = unescapeFormulas(text)
 		}
 
 		if slices.Contains(r.file.opts.Null, text) {
@@ -73,11 +80,18 @@ func (r *Row) cleanCells() (isEmpty bool) {
 // Place returns the place of the row, for [File.RowAt].
 func (r *Row) Place() Place { return r.place }
 
-// Columns returns the names in the header, or those of the row's members. The caller must not modify them.
-func (r *Row) Columns() []string { return r.header.columns }
+// Columns returns the names in the header or those of the row's members, and the fixed columns. The caller must not
+// modify them.
+func (r *Row) Columns() []string {
+	if len(r.file.opts.Fixed) == 0 {
+		return r.header.columns
+	}
+
+	return r.file.withFixed(r.header.columns)
+}
 
 // Has reports whether the column exists, and its cell is not empty.
-func (r *Row) Has(column string) bool { return r.cell(column).text != "" }
+func (r *Row) Has(column string) bool { return r.uniqueCell(column).text != "" }
 
 // IsJSON reports whether a value of JSON Lines is a number, a boolean, an array or an object. Its Text is then JSON.
 func (r *Row) IsJSON(column string) bool {
@@ -85,19 +99,38 @@ func (r *Row) IsJSON(column string) bool {
 	return c.text != "" && c.kind != '"'
 }
 
-// Text returns a cell in Unicode's normal form C, so that a key is the same whether Windows or macOS has encoded its
-// accents. A cell of CSV has no surrounding spaces. It is a mistake if a spreadsheet has turned a long code into a
-// number such as 4.00638E+12, because different codes would then be equal.
+// Text returns a cell. One of CSV has no surrounding spaces. It is a mistake if a spreadsheet or a wrong encoding has
+// damaged the value.
 func (r *Row) Text(column string) string {
-	text := r.existingCell(column).text
-	if r.kinds == nil && strings.Contains(text, "E+") {
-		if n, ok := parseNumber(text); ok && n.isRounded {
-			r.Fail(column, "%.60q %v", text, errRounded)
-			return ""
-		}
+	c := r.existingCell(column)
+	if err := r.checkIntact(c); err != nil {
+		r.Fail(column, "%.60q %v", c.text, err)
+		return ""
+	}
+	if r.isKey {
+		return norm.NFC.String(c.text)
+	}
+
+	return c.text
+}
+
+// ID is like Text, for a cell that names a stream. It returns Unicode's normal form C, so that the ID is the same
+// whether Windows or macOS has encoded its accents. It is a mistake if the cell has a word for a missing value.
+func (r *Row) ID(column string) string {
+	text := r.Text(column)
+	if isPlaceholder(text) && !r.file.opts.AsIs {
+		r.Fail(column, "%q probably stands for a missing value; correct it, or use --as-is if it is an ID", text)
 	}
 
 	return norm.NFC.String(text)
+}
+
+// AsKey calls key, during which Text returns the normal form of ID. That must never change, or imported rows would take
+// effect again.
+func (r *Row) AsKey(key func() string) string {
+	r.isKey = true
+	defer func() { r.isKey = false }()
+	return key()
 }
 
 // Int returns a whole number. It accepts 300.0, but not 300.00, which is probably money in the wrong unit.
@@ -193,8 +226,17 @@ func (r *Row) Fail(column, format string, args ...any) {
 // Err returns the first recorded mistake, which is an [*Error], or nil.
 func (r *Row) Err() error { return r.err }
 
+// uniqueCell is like cell, but records a mistake if several columns have the name.
+func (r *Row) uniqueCell(column string) cell {
+	if len(r.header.repeated) > 0 && r.header.repeated[Key(column)] {
+		r.Fail(column, repeatedName)
+	}
+
+	return r.cell(column)
+}
+
 func (r *Row) existingCell(column string) cell {
-	c := r.cell(column)
+	c := r.uniqueCell(column)
 	if !c.exists() && r.kinds == nil && r.err == nil {
 		r.Fail(column, "the file has no such column, only %s", list(r.Columns()))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -109,9 +110,45 @@ func TestOtherNumbers(t *testing.T) {
 	refuses(t, Options{}, (*Row).Float, map[string][]string{"out of range": {"1e309"}})
 }
 
-func TestTextRefusesACodeThatASpreadsheetHasRounded(t *testing.T) {
-	accepts(t, Options{}, (*Row).Text, map[string]string{"007": "007", "1E+3": "1E+3", "12E45": "12E45"})
-	refuses(t, Options{}, (*Row).Text, map[string][]string{"rounded by a spreadsheet": {"4,00638E+12"}})
+func TestTextRefusesADamagedValue(t *testing.T) {
+	accepts(t, Options{}, (*Row).Text, map[string]string{
+		"007": "007", "1E+3": "1E+3", "12E45": "12E45", "#12": "#12", "#FFA500": "#FFA500", "Err": "Err", "NULL": "NULL",
+		"4006381333931230 & 4006381333931231": "4006381333931230", "400638133393120": "400638133393120",
+	})
+	damaged := map[string][]string{
+		"export the data from its source again": {"4,00638E+12", "4.00638e+12", "4006381333931230 & 4006381333931240"},
+		"is the error of a spreadsheet": {
+			"#N/A", "#REF!", "#DIV/0!", "#NAME?", "#NV", "#WERT!", "#¡VALOR!", "#Н/Д", "#####", "Err:502",
+		},
+		"check --encoding": {"M\ufffdller"},
+	}
+	refuses(t, Options{}, (*Row).Text, damaged)
+	for _, all := range damaged {
+		for _, values := range all {
+			first, _, _ := strings.Cut(values, " & ")
+			accepts(t, Options{AsIs: true}, (*Row).Text, map[string]string{values: first})
+		}
+	}
+
+	accepts(t, Options{Null: []string{"#N/A"}}, (*Row).Text, map[string]string{"#N/A": ""})
+	refuses(t, Options{Encoding: charmap.Windows1252}, (*Row).Text, map[string][]string{"--encoding": {"M\x81ller"}})
+}
+
+func TestOnlyIDsAndKeysAreNormalized(t *testing.T) {
+	const written, normalized = "\ufa19e\u0301", "\u795e\u00e9"
+	row := firstOf(t, Options{}, written)
+	assert.Equal(t, normalized, row.AsKey(func() string { return row.Text("v") }))
+	assert.Equal(t, normalized, row.ID("v"))
+	assert.Equal(t, written, row.Text("v"))
+}
+
+func TestAPlaceholderIsNoID(t *testing.T) {
+	for _, text := range []string{"NULL", `\N`, "nan", "N/A"} {
+		row := firstOf(t, Options{}, text)
+		row.ID("v")
+		assert.ErrorContains(t, row.Err(), "stands for a missing value")
+		accepts(t, Options{AsIs: true}, (*Row).ID, map[string]string{text: text})
+	}
 }
 
 func TestBool(t *testing.T) {
@@ -122,9 +159,9 @@ func TestBool(t *testing.T) {
 func TestTime(t *testing.T) {
 	for want, spellings := range map[string][]string{
 		"2010-12-03T00:00:00Z": {
-			"2010-12-03", "20101203", "2010/12/3", "2010.12.03", "3.12.2010", "03.12.10", "3. 12. 2010", "3 Dec 2010",
+			"2010-12-03", "20101203", "2010/12/3", "2010.12.03", "3.12.2010", "3.12.10", "3. 12. 2010", "3 Dec 2010",
 			"03-DEC-10", "03DEC2010", "December 3rd, 2010", "Friday, Dec. 3, 2010", "3. Dezember 2010", "3 déc. 2010",
-			"2010-Dec-03", "2010-12-03 12:00 AM",
+			"2010-Dec-03", "2010-12-03 12:00 AM", "2010.12.03.", "2010. 12. 3. 0:00", "3.12.2010.",
 		},
 		"2010-12-03T08:26:00Z": {
 			"2010-12-03T08:26:00Z", "2010-12-03 08:26", "2010-12-03T09:26:00+01:00", "2010-12-03 13:56:00 +0530",
@@ -143,7 +180,7 @@ func TestTime(t *testing.T) {
 
 	refuses(t, Options{}, timeText, map[string][]string{
 		"is not a date or time": {
-			"Dec-10", "3 Dec", "Dec 3 08:26", "10-12-03", "3/12-2010", "2010-12", "2010-12-03 8", "2010-12-03 24:00",
+			"Dec-10", "3 Dec", "Dec 3 08:26", "3/12-2010", "2010-12", "2010-12-03 8", "2010-12-03 24:00",
 			"2010-12-03 08:60", "2010-12-03 13:00 PM", "2010-12-03 08:26 CST",
 			"2010-12-03 08:26+", "3 jui 2010", "08:26",
 		},
@@ -167,6 +204,62 @@ func TestAnAmbiguousDateIsResolvedByItsColumnOrTheOption(t *testing.T) {
 	accepts(t, Options{DateOrder: MonthFirst}, timeText, map[string]string{"01/02/2024": january, "1.2.2024": january})
 	refuses(t, Options{DateOrder: MonthFirst}, timeText,
 		map[string][]string{"contradicts --date-order": {"13/02/2024"}})
+}
+
+func TestAYearOfTwoDigitsMayComeFirst(t *testing.T) {
+	const yearFirst, yearLast = "2024-03-05T00:00:00Z", "2005-03-24T00:00:00Z"
+	refuses(t, Options{}, timeText, map[string][]string{
+		"--date-order=ymd":      {"24/03/05", "24.03.05 & 24.03.17 & 24.04.02", "10-12-03", "24/03/05 & 2024-03-06"},
+		"contradict each other": {"24/03/05 & 99/01/01 & 01/01/99"},
+	})
+	accepts(t, Options{}, timeText, map[string]string{
+		"24/03/05 & 99/12/31": yearFirst, "24/3/5": yearFirst, "24-03-05 & 00-01-01": yearFirst,
+		"24/03/05 & 31/12/99": yearLast, "24/03/05 & 1/04/05": yearLast, "24.03.05 & 01.04.2005": yearLast,
+	})
+	accepts(t, Options{DateOrder: YearFirst}, timeText, map[string]string{"24/03/05": yearFirst, "2024-03-05": yearFirst})
+	accepts(t, Options{DateOrder: DayFirst}, timeText, map[string]string{"24/03/05": yearLast})
+	refuses(t, Options{DateOrder: YearFirst}, timeText, map[string][]string{"contradicts": {"31/12/99", "24-MAR-05"}})
+	refuses(t, Options{DateOrder: DayFirst}, timeText, map[string][]string{"contradicts": {"99/12/31"}})
+
+	for order, want := range map[DateOrder]string{YearFirst: yearFirst, DayFirst: yearLast} {
+		f := open(t, "id,v\nx,24/03/05\n", Options{DateOrder: order})
+		assert.Equal(t, want, timeText(rowsOf(t, open(t, refused(t, f, "no", rowsOf(t, f)...), Options{}))[0], "v"))
+	}
+}
+
+func TestALayoutDescribesDates(t *testing.T) {
+	const day, morning = "1993-01-02T00:00:00Z", "1993-01-02T08:26:00Z"
+	compact := Options{DateLayout: "YYMMDD"}
+	accepts(t, compact, timeText, map[string]string{
+		"930102": day, "1993-01-02": day, "930102 08:26:00": morning, "930102082600": morning,
+	})
+	refuses(t, compact, timeText, map[string][]string{
+		"does not have the layout YYMMDD": {"50102", "19930102", "02/01/1993"},
+		"not a date of the calendar":      {"930230", "931301"},
+		"either century":                  {"550102"},
+	})
+	accepts(t, Options{DateLayout: "yyyy年m月d日"}, timeText, map[string]string{"1993年1月2日 8:26": morning})
+	accepts(t, Options{DateLayout: "DDMMYYYY"}, timeText, map[string]string{"02011993": day})
+}
+
+func TestAFixedTimeIsInTheZone(t *testing.T) {
+	for text, want := range map[string]string{
+		"2026-03-01": "2026-03-01T05:00:00Z", "2026-03-01 08:00": "2026-03-01T13:00:00Z",
+		"2026-03-01T08:00:00Z": "2026-03-01T08:00:00Z",
+	} {
+		got, isTime, err := FixedTime(text, zone(t, "America/New_York"))
+		require.NoError(t, err)
+		assert.True(t, isTime)
+		assert.Equal(t, want, got.UTC().Format(time.RFC3339))
+	}
+
+	for _, text := range []string{"2026-02-30", "0001-01-01"} {
+		_, _, err := FixedTime(text, nil)
+		assert.ErrorContains(t, err, "not a date of the calendar")
+	}
+
+	_, isTime, _ := FixedTime("booked", nil)
+	assert.False(t, isTime)
 }
 
 func TestLocalTimes(t *testing.T) {

@@ -1,27 +1,22 @@
 package table
 
-import (
-	"regexp"
-	"slices"
-	"strings"
-)
-
 // shape describes all rows of a CSV file. It is needed only if a row is suspicious.
 type shape struct {
 	rows     int64
-	last     int64 // the Number of the last row
 	wider    int64 // the rows with more cells than the header
+	narrower int64 // those with fewer
 	labelled int64 // the rows that begin with a word such as Total
 }
 
 func (f *File) scanShape() (s shape, err error) {
 	err = f.scan(func(row *Row) bool {
 		s.rows++
-		s.last = row.place.Number
 		if len(row.cells) > len(f.header.names) {
 			s.wider++
+		} else if len(row.cells) < len(f.header.names) {
+			s.narrower++
 		}
-		if afterTotalsLabel(row.cells) != nil {
+		if label, _ := labelOf(row.cells); isTotalsLabel(label) {
 			s.labelled++
 		}
 
@@ -30,19 +25,22 @@ func (f *File) scanShape() (s shape, err error) {
 	return s, err
 }
 
-// checkShape refuses a CSV row whose cells may be in the wrong columns, or which is not data.
-func (f *File) checkShape(row *Row) error {
+// checkShape refuses a row whose cells may be in the wrong columns, or which is not data.
+func (f *File) checkShape(row *Row, isLast bool) error {
 	if f.header == nil {
-		return nil
+		return f.checkFixed(row.header, row.place.Line)
 	}
 	if err := f.checkWidth(row); err != nil {
+		return err
+	}
+	if err := f.checkUnnamed(row); err != nil {
 		return err
 	}
 	if f.header.isRepeatedBy(row.cells) {
 		return errorAt(row.place.Line, "the row repeats the header; delete it, or import each table separately")
 	}
 
-	return f.checkTotals(row)
+	return f.checkTotals(row, isLast)
 }
 
 func (f *File) checkWidth(row *Row) error {
@@ -68,11 +66,29 @@ func (f *File) checkWidth(row *Row) error {
 		}
 	}
 
-	// The first column may have no name, because pandas and R write their row numbers there.
-	for i := 1; i < min(len(names), len(row.cells)); i++ {
-		if names[i] == "" && row.cells[i] != "" {
-			return errorAt(line, "cell %d has a value, but its column has no name in the header", i+1)
+	return nil
+}
+
+// checkUnnamed reports the values in columns without a name. After the last name, such a value can also be the rest of
+// a split cell, if other rows lack that column, or if it continues a number.
+func (f *File) checkUnnamed(row *Row) error {
+	for i, name := range f.header.names[:min(len(f.header.names), len(row.cells))] {
+		if name != "" || row.cells[i] == "" {
+			continue
 		}
+
+		if i >= f.header.width && !f.opts.AsIs {
+			s, err := f.shape()
+			if err != nil {
+				return err
+			}
+			if s.narrower > 0 || isNumber(row.cells[i-1]+string(f.separator)+row.cells[i]) {
+				return errorAt(row.place.Line, "cell %d has a value, but its column has no name; a cell that contains "+
+					"%q needs quotes, and --as-is leaves the column out", i+1, string(f.separator))
+			}
+		}
+
+		f.remark(remark{unnamed: i + 1})
 	}
 
 	return nil
@@ -87,7 +103,7 @@ func (h *header) isRepeatedBy(cells []string) bool {
 		}
 
 		index, isName := h.index(text)
-		if !isName || seen[index] {
+		if !isName {
 			return false
 		}
 
@@ -95,46 +111,4 @@ func (h *header) isRepeatedBy(cells []string) bool {
 	}
 
 	return len(seen) == len(h.columns)
-}
-
-// checkTotals refuses a row with a word such as Total and a number, if it is the last row, or if it has empty cells and
-// no other text. Such rows are data if they are the majority, or if a Writer has written them.
-func (f *File) checkTotals(row *Row) error {
-	values := afterTotalsLabel(row.cells)
-	if f.header.reason >= 0 || !slices.ContainsFunc(values, isNumber) {
-		return nil
-	}
-
-	s, err := f.shape()
-	if err != nil {
-		return err
-	}
-
-	hasGaps := len(withoutEmpty(row.cells)) < len(f.header.columns)
-	hasText := slices.ContainsFunc(values, func(text string) bool { return !isNumber(text) })
-	isSubtotal := hasGaps && !hasText
-	if (isSubtotal || row.place.Number == s.last) && 2*s.labelled <= s.rows {
-		return errorAt(row.place.Line, "the row looks like a row of totals; delete it")
-	}
-
-	return nil
-}
-
-var totalsLabel = regexp.MustCompile(`(?i)^(((grand|sub)[ -]?)?total[se]?|total g[eé]n[eé]ral|totaal|sum|suma|somme|` +
-	`(gesamt|zwischen)?(summe|ergebnis)|gesamt) ?:?$`)
-
-// afterTotalsLabel returns the other values of a row whose first value is a word such as Total, and otherwise nil.
-func afterTotalsLabel(cells []string) []string {
-	first := slices.IndexFunc(cells, func(text string) bool { return text != "" })
-	// The test of the first letter spares most rows the regular expression.
-	if first < 0 || !strings.Contains("tTsSgGzZeE", cells[first][:1]) || !totalsLabel.MatchString(cells[first]) {
-		return nil
-	}
-
-	return withoutEmpty(cells[first+1:])
-}
-
-func isNumber(text string) bool {
-	_, ok := parseNumber(text)
-	return ok
 }

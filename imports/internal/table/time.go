@@ -1,35 +1,83 @@
 package table
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"time"
 )
 
-func (r *Row) time(c cell) (time.Time, error) {
-	t, err := parseTime(c.text)
-	if err != nil {
-		return time.Time{}, err
-	}
-	if err := r.file.checkStated(t.shows, dateOrder); err != nil {
-		return time.Time{}, err
+// FixedTime reads a time that is not in a cell, such as that of a flag. Its date must be written like 2010-12-03.
+// isTime is false for any other text.
+func FixedTime(text string, zone *time.Location) (instant time.Time, isTime bool, err error) {
+	if !beginsWithISODate(text) {
+		return time.Time{}, false, nil
 	}
 
-	if t.isAmbiguous {
-		order, err := r.file.resolve(c.column, dateOrder, t.usual)
-		if err != nil {
-			return time.Time{}, err
-		}
-		if order == monthFirst {
-			t.day, t.month = t.month, t.day
-		}
+	t, err := parseTime(text)
+	if err == nil {
+		instant, err = t.in(cmp.Or(zone, time.UTC))
+	}
+	if err == nil && instant.Year() <= 1 { // Its beginning stands for "no time".
+		err = errNoSuchDate
+	}
+	if err != nil {
+		return time.Time{}, true, fmt.Errorf("%.60q %w", text, err)
+	}
+
+	return instant, true, nil
+}
+
+var isoDate = regexp.MustCompile(`^\d{4}-\d\d-\d\d`)
+
+func beginsWithISODate(text string) bool { return isoDate.MatchString(text) }
+
+func (r *Row) time(c cell) (time.Time, error) {
+	t, err := r.file.parseTime(c.text)
+	if err == nil {
+		t, err = r.file.ordered(t, c.column)
+	}
+	if err != nil {
+		return time.Time{}, err
 	}
 
 	zone, err := r.zone()
 	if err != nil {
 		return time.Time{}, err
 	}
+	if !t.hasOffset {
+		r.file.remark(remark{zone: zone.String()})
+	}
 
 	return t.in(zone)
+}
+
+// ordered swaps the parts of a date as the options or its column say.
+func (f *File) ordered(t writtenTime, column string) (writtenTime, error) {
+	if t.isYearAmbiguous {
+		place, err := f.resolve(column, yearPlace, 0)
+		if err != nil {
+			return t, err
+		}
+		if place == yearFirst {
+			t.year, t.day = 2000+t.day, t.year-2000
+			return t, nil
+		}
+	}
+
+	if err := cmp.Or(f.checkStated(t.shows, dateOrder), f.checkStated(t.shows, yearPlace)); err != nil {
+		return t, err
+	}
+	if !t.isAmbiguous {
+		return t, nil
+	}
+
+	order, err := f.resolve(column, dateOrder, t.usual)
+	if order == monthFirst {
+		t.day, t.month = t.month, t.day
+	}
+
+	return t, err
 }
 
 func (r *Row) zone() (*time.Location, error) {

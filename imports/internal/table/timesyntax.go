@@ -8,10 +8,12 @@ import (
 )
 
 var (
-	errNoTime     = errors.New("is not a date or time; write it like 2010-12-03 or 2010-12-03 08:26:00+01:00")
+	errNoTime = errors.New("is not a date or time; " +
+		"write it like 2010-12-03 or 2010-12-03 08:26:00+01:00, or describe it with --date-layout")
 	errNoSuchDate = errors.New("is not a date of the calendar")
-	errDateNumber = errors.New("is a number, not a date; format the column as a date, such as 2010-12-03")
-	errCentury    = errors.New("has a year that could be in either century; write it with four digits")
+	errDateNumber = errors.New("is a number, not a date; " +
+		"format the column as a date, such as 2010-12-03, or describe it, as in --date-layout=YYMMDD")
+	errCentury = errors.New("has a year that could be in either century; write it with four digits")
 )
 
 // writtenTime is a date or a time as it is written, and what its spelling shows.
@@ -20,7 +22,10 @@ type writtenTime struct {
 	clock, offset       time.Duration
 	hasClock, hasOffset bool
 
-	shows       style // the order of day and month, if the spelling proves it
+	// isYearAmbiguous is true if the day and the year can be swapped. The year has been read as the last part.
+	isYearAmbiguous bool
+
+	shows       style // the order of the parts, as far as the spelling proves it
 	isAmbiguous bool  // The day and the month can be swapped. They have been read with the day first.
 	usual       style // the order that applies unless the column shows another one
 }
@@ -34,10 +39,16 @@ func parseTime(text string) (t writtenTime, err error) {
 
 		return t, err
 	}
+
+	return t.withClock(&s)
+}
+
+// withClock checks a date, and adds the time of day that may follow it.
+func (t writtenTime) withClock(s *scanner) (writtenTime, error) {
 	if t.year < 1 || t.month < 1 || t.month > 12 || t.day < 1 || t.day > 31 {
 		return t, errNoSuchDate
 	}
-	if s.rest != "" && !(t.parseClock(&s) && t.parseOffset(&s) && s.rest == "") {
+	if s.rest != "" && !(t.parseClock(s) && t.parseOffset(s) && s.rest == "") {
 		return t, errNoTime
 	}
 
@@ -72,13 +83,20 @@ func (t *writtenTime) parseDate(s *scanner) (err error) {
 		return errNoTime
 	}
 
+	if separator == "." && s.isAtFinalPoint() { // as in Hungary, Korea and Serbia
+		s.cut(".")
+	}
+
 	day, month := first, second
 	year := third
+	mayBeginWithYear := isNumeric && len(first) == 2 && isBetween(second, 1, 12) && isBetween(third, 1, 31)
+	beginsWithYear := isDigits(first) && len(first) == 4
 	switch {
-	case isDigits(first) && len(first) == 4:
+	case beginsWithYear:
 		year, day = first, third
-	case isNumeric && separator == "-" && len(third) == 2: // 10-12-03 could also begin with the year.
-		return errNoTime
+	case mayBeginWithYear && (len(third) == 1 || !isBetween(first, 1, 31)):
+		year, day = first, third
+		beginsWithYear, t.shows = true, yearFirst
 	case !isDigits(first):
 		month, day = first, second
 	}
@@ -90,8 +108,11 @@ func (t *writtenTime) parseDate(s *scanner) (err error) {
 	if !isDigits(day) || len(day) > 2 || t.month == 0 || isNumeric && len(month) > 2 {
 		return errNoTime
 	}
-	if isNumeric && len(first) != 4 {
+	if isNumeric && !beginsWithYear {
 		t.orderDayAndMonth(separator)
+	}
+	if t.isYearAmbiguous = mayBeginWithYear && !beginsWithYear; !t.isYearAmbiguous && !beginsWithYear {
+		t.shows |= yearLast
 	}
 
 	t.year, err = parseYear(year)
@@ -206,6 +227,10 @@ func (t *writtenTime) parseOffset(s *scanner) bool {
 	return hours != "" && len(hours) <= 2 && atoi(hours) < 24 && isSexagesimal(minutes)
 }
 
+func isBetween(digits string, least, most int) bool {
+	return len(digits) <= 2 && least <= atoi(digits) && atoi(digits) <= most
+}
+
 func isSexagesimal(digits string) bool { return len(digits) == 2 && digits < "60" }
 
 // atoi returns 0 for a text that is not a small number.
@@ -247,6 +272,9 @@ func (s *scanner) digits() string {
 }
 
 func (s *scanner) skipSpaces() { s.while(unicode.IsSpace) }
+
+// isAtFinalPoint reports whether a point follows, and then a space or nothing.
+func (s *scanner) isAtFinalPoint() bool { return s.rest == "." || strings.HasPrefix(s.rest, ". ") }
 
 func (s *scanner) gap() string {
 	return s.while(func(r rune) bool { return r == '-' || r == '/' || r == '.' || r == ',' || unicode.IsSpace(r) })

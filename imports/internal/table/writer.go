@@ -5,8 +5,8 @@ import (
 	"encoding/csv"
 	"encoding/json/jsontext"
 	"io"
+	"regexp"
 	"strings"
-	"unicode/utf8"
 )
 
 const byteOrderMark = "\ufeff"
@@ -66,11 +66,11 @@ func (w *Writer) writeCells(h *header, cells []string, reason string) error {
 	record := make([]string, 0, h.width+1)
 	for i, text := range cells[:min(len(cells), h.width)] {
 		if i != h.reason {
-			record = append(record, escapeFormula(text))
+			record = append(record, escapeCell(text, len(record) == 0))
 		}
 	}
 
-	return w.csv.Write(append(record, escapeFormula(strings.TrimSpace(reason))))
+	return w.csv.Write(append(record, escapeFormulas(strings.TrimSpace(reason))))
 }
 
 func (w *Writer) writeObject(row *Row, reason string) error {
@@ -103,29 +103,32 @@ func appendString(json []byte, text string) []byte {
 	return json
 }
 
-// escapeFormula puts an apostrophe before a cell that a spreadsheet would run. A cell that already looks escaped gets
-// another one, so that unescapeFormula restores every cell.
-func escapeFormula(text string) string {
-	if isFormula(strings.TrimLeft(text, "'")) {
-		return "'" + text
+// escapeCell is escapeFormulas, but keeps a negative number. In the first cell, a spreadsheet that does not split at
+// the file's separator would read the number and the following cells as one formula.
+func escapeCell(text string, isFirst bool) string {
+	if !isFirst && strings.HasPrefix(text, "-") && isNumber(text) && !escapable.MatchString(text[1:]) {
+		return text
 	}
 
-	return text
+	return escapeFormulas(text)
 }
 
-func unescapeFormula(text string) string {
-	if strings.HasPrefix(text, "'") && isFormula(strings.TrimLeft(text, "'")) {
-		return text[1:]
+// A formula can begin at the start of a cell, or after any character at which a spreadsheet may split it.
+const formulaBoundary, formulaStart = `(^|[,;|\t\r\n])`, `([ "']*[-=+@＝＋－＠])`
+
+var (
+	escapable = regexp.MustCompile(formulaBoundary + formulaStart)
+	escaped   = regexp.MustCompile(formulaBoundary + `'` + formulaStart)
+)
+
+// escapeFormulas puts an apostrophe before each text that a spreadsheet could run. One that already looks escaped gets
+// another, so that unescapeFormulas restores every cell.
+func escapeFormulas(text string) string { return escapable.ReplaceAllString(text, "$1'$2") }
+
+func unescapeFormulas(text string) string {
+	if !strings.Contains(text, "'") {
+		return text
 	}
 
-	return text
-}
-
-func isFormula(text string) bool {
-	first, _ := utf8.DecodeRuneInString(text)
-	if !strings.ContainsRune("=+-@＝＋－＠", first) {
-		return false
-	}
-
-	return first != '-' || !isNumber(text) // A spreadsheet would drop the plus of a telephone number.
+	return escaped.ReplaceAllString(text, "$1$2")
 }

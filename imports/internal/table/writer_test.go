@@ -50,6 +50,19 @@ func TestFormulasAreEscapedReversibly(t *testing.T) {
 	}
 }
 
+func TestNoSeparatorTurnsARefusedRowIntoAFormula(t *testing.T) {
+	f := open(t, "n,id,note\n-5,ok;=1+1;,\"a,@b\n+c\t\"\"=d; -e|'=f\"\n", Options{})
+	row := rowsOf(t, f)[0]
+	text := refused(t, f, "no;=2", row)
+	for _, separator := range csvSeparators {
+		for piece := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == separator || r == '\n' }) {
+			assert.NotRegexp(t, `^[ "]*[-=+@]`, piece, "split at %q", separator)
+		}
+	}
+
+	assert.Equal(t, row.cells, rowsOf(t, open(t, text, Options{}))[0].cells[:3])
+}
+
 func TestRefusedRowsAreReadAsInTheOriginalWithoutItsOtherRowsAndOptions(t *testing.T) {
 	berlin := zone(t, "Europe/Berlin")
 	for name, test := range map[string]struct {
