@@ -11,6 +11,7 @@ import (
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	benchv1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/bench/v1"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/sample/v1"
+	schedulev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/schedule/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -182,6 +183,14 @@ func samples() []proto.Message {
 			Orders: 2, Units: 3, Spent: []*typev1.Money{usd("23.54"), {Amount: "1.00", Currency: "EUR"}},
 			FirstPurchase: minutes(4), LastPurchase: minutes(9), OrderIds: []string{"order-1", "order-2"},
 		},
+
+		&schedulev1.Define{Cron: "30 2 * * *", Zone: "Europe/Berlin"},
+		&schedulev1.Tick{},
+		&schedulev1.Stop{},
+		&schedulev1.Defined{Cron: "30 2 * * *", Zone: "Europe/Berlin", Next: minutes(1)},
+		&schedulev1.Ticked{Period: minutes(1), Next: minutes(2)},
+		&schedulev1.Stopped{},
+		&schedulev1.Schedule{Cron: "30 2 * * *", Zone: "Europe/Berlin", Latest: minutes(1), Next: minutes(2)},
 
 		&benchv1.Deposit{Amount: 5, Padding: []byte("xxx")},
 		&benchv1.Deposited{Amount: 5, Version: 3, Padding: []byte("xxx")},
