@@ -326,8 +326,9 @@ func (s importSystem) columnsBecomeFields() {
 		"name,amount\n10248.0,3")
 	assert.Equal(s.t, time.Date(2009, 1, 30, 15, 0, 0, 0, time.UTC), s.credits("10248")[0].Time.UTC())
 
-	report, _ := s.run(0, "import purse/credit - --skip 1 --header ref,day,amount,text --only amount --set purse=10248 "+
-		"--stream purse --key ref --time day --date-layout YYMMDD", "Account 10248\nr-1;090201;4;Gebühr\n")
+	report, _ := s.run(0, "import purse/credit - --skip 1 --header ref,day,amount,text --only amount "+
+		"--set purse=10248 --stream purse --key ref --time day --date-layout YYMMDD",
+		"Account 10248\nr-1;090201;4;Gebühr\n")
 	assert.Equal(s.t, `Read as CSV with semicolons.
   Line 1 was skipped: "Account 10248"
   Dates and times without an offset are in UTC.

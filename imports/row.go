@@ -28,8 +28,8 @@ func (r *Row) Has(column string) bool { return r.cells().Has(column) }
 // character that could not be decoded. Within [Spec.Key], the text is normalized like that of [Row.ID].
 func (r *Row) Text(column string) string { return r.cells().Text(column) }
 
-// ID returns the stream ID for a cell, as [event.StreamIDOf] does. It first applies Unicode's normal form C, so that the
-// ID is the same whether Windows or macOS has encoded its accents. It refuses words for a missing value, such as NULL.
+// ID returns the stream ID for a cell, as [event.StreamIDOf] does. It first applies Unicode's normal form C, so that
+// Windows and macOS give the same ID, although they encode accents differently. It refuses placeholders such as NULL.
 func (r *Row) ID(column string) event.StreamID { return event.StreamIDOf(r.cells().ID(column)) }
 
 // Int returns a whole number, such as 300 or 300.0. It refuses 300.00 and €300, which are probably in the wrong unit.

@@ -89,7 +89,8 @@ var groups = []group{
 	}},
 
 	{name: "import", application: "shop", size: 5000, unit: "rows", steps: []step{
-		fill("place", importFile("order/place", "--stream id --key id --independent", "id,customer,lines", placementRow)),
+		fill("place",
+			importFile("order/place", "--stream id --key id --independent", "id,customer,lines", placementRow)),
 		job("repeat", importFile("order/place", "--stream id --key id", "id,customer,lines", placementRow)),
 		job("pay-and-react", importFile("order/pay", "--stream id --key id --independent", "id", "o-{i}")),
 	}},

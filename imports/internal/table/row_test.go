@@ -112,7 +112,8 @@ func TestOtherNumbers(t *testing.T) {
 
 func TestTextRefusesADamagedValue(t *testing.T) {
 	accepts(t, Options{}, (*Row).Text, map[string]string{
-		"007": "007", "1E+3": "1E+3", "12E45": "12E45", "#12": "#12", "#FFA500": "#FFA500", "Err": "Err", "NULL": "NULL",
+		"007": "007", "1E+3": "1E+3", "12E45": "12E45", "#12": "#12", "#FFA500": "#FFA500", "Err": "Err",
+		"NULL":                                "NULL",
 		"4006381333931230 & 4006381333931231": "4006381333931230", "400638133393120": "400638133393120",
 	})
 	damaged := map[string][]string{
@@ -216,7 +217,8 @@ func TestAYearOfTwoDigitsMayComeFirst(t *testing.T) {
 		"24/03/05 & 99/12/31": yearFirst, "24/3/5": yearFirst, "24-03-05 & 00-01-01": yearFirst,
 		"24/03/05 & 31/12/99": yearLast, "24/03/05 & 1/04/05": yearLast, "24.03.05 & 01.04.2005": yearLast,
 	})
-	accepts(t, Options{DateOrder: YearFirst}, timeText, map[string]string{"24/03/05": yearFirst, "2024-03-05": yearFirst})
+	accepts(t, Options{DateOrder: YearFirst}, timeText,
+		map[string]string{"24/03/05": yearFirst, "2024-03-05": yearFirst})
 	accepts(t, Options{DateOrder: DayFirst}, timeText, map[string]string{"24/03/05": yearLast})
 	refuses(t, Options{DateOrder: YearFirst}, timeText, map[string][]string{"contradicts": {"31/12/99", "24-MAR-05"}})
 	refuses(t, Options{DateOrder: DayFirst}, timeText, map[string][]string{"contradicts": {"99/12/31"}})
