@@ -72,7 +72,7 @@ func TestDrill(t *testing.T) {
 	out, err := drill.CombinedOutput()
 	if err != nil || strings.Count(string(out), `"name":"Ada","since"`) != 1 ||
 		!strings.Contains(string(out), "CourseLeft") || strings.Contains(string(out), "lost data") ||
-		!strings.Contains(string(out), "6 events; 6 are left out") {
+		!strings.Contains(string(out), "7 events; 6 are left out") { // One of the seven defines the schedule.
 		t.Errorf("%v\n%s", err, out)
 	}
 }
