@@ -12,7 +12,7 @@ import (
 
 // Each paid order is recorded with its customer. Causes tests that without a server; reactor.Part adds the reactor
 // to an application.
-func ExampleOn() {
+func ExampleHandle() {
 	purchases := reactor.Spec{Name: "purchases", BeginAt: consumers.Start, On: []reactor.Handler{
 		reactor.Handle(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 			return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{Order: string(e.Stream)}

@@ -19,7 +19,7 @@ type times struct {
 // maxYears is the longest time between two periods, that of 29 February around the year 2100.
 const maxYears = 8
 
-var parser = cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
+var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
 	cron.Extended | cron.DowOrDom | cron.StepWildcard).WithMaxSearchYears(maxYears)
 
 func parseTimes(expression, zoneName string) (times, error) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -63,8 +62,5 @@ func isPadded(text string) bool {
 	return isDigits(text) && text[0] != '0' && len(strings.TrimRight(text, "0")) <= spreadsheetDigits
 }
 
-// isPlaceholder reports whether databases or data frames write a text for a missing value.
-func isPlaceholder(text string) bool {
-	return len(text) <= len("None") && slices.Contains([]string{"NULL", "null", `\N`, "NaN", "nan", "N/A", "n/a",
-		"None", "<NA>"}, text)
-}
+// placeholders are what databases and data frames write for a missing value.
+var placeholders = []string{"NULL", "null", `\N`, "NaN", "nan", "N/A", "n/a", "None", "<NA>"}

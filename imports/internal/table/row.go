@@ -118,7 +118,7 @@ func (r *Row) Text(column string) string {
 // whether Windows or macOS has encoded its accents. It is a mistake if the cell has a word for a missing value.
 func (r *Row) ID(column string) string {
 	text := r.Text(column)
-	if isPlaceholder(text) && !r.file.opts.AsIs {
+	if slices.Contains(placeholders, text) && !r.file.opts.AsIs {
 		r.Fail(column, "%q probably stands for a missing value; correct it, or use --as-is if it is an ID", text)
 	}
 
