@@ -28,7 +28,7 @@ func (r *Row) checkIntact(c cell) error {
 	case isCSV && (text[0] == '#' || text[0] == 'E') && spreadsheetError.MatchString(text):
 		return errors.New("is the error of a spreadsheet; correct it, or use --null if it means no value, " +
 			"or --as-is if it is text")
-	case isCSV && text[0] <= '9':
+	case isCSV:
 		return r.checkDigits(c)
 	default:
 		return nil

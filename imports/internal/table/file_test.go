@@ -202,6 +202,9 @@ func TestTotalsAreToldFromData(t *testing.T) {
 		"id,n\na,5\nb,6\nTotal EUR,12\n":                 4,
 		"id,n\na,5\nNorth Total,5\nb,6\nc,7\n":           3,
 		"id;n;m\na;0,1;2\nb;0,2;\nc;1;3\nYhteensä;1,3;5": 5,
+		"id,name,n\nTotal,,11\na,x,5\nb,y,6\n":           2,
+		"id,n\na,5\nSubtotals,5\nb,7\n":                  3,
+		"id,n\na,5\nGrand-Totale,6\n":                    3,
 		"id,n\na1,5\nb1,-6\n合計,-1\n":                     4,
 	} {
 		want := fmt.Sprintf("line %d: the row looks like a row of totals; delete it, or use --as-is if it is data",

@@ -117,7 +117,9 @@ func TestTextRefusesADamagedValue(t *testing.T) {
 		"4006381333931230 & 4006381333931231": "4006381333931230", "400638133393120": "400638133393120",
 	})
 	damaged := map[string][]string{
-		"export the data from its source again": {"4,00638E+12", "4.00638e+12", "4006381333931230 & 4006381333931240"},
+		"export the data from its source again": {
+			"4,00638E+12", "4.00638e+12", "−4.00638E+12", "4006381333931230 & 4006381333931240",
+		},
 		"is the error of a spreadsheet": {
 			"#N/A", "#REF!", "#DIV/0!", "#NAME?", "#NV", "#WERT!", "#¡VALOR!", "#Н/Д", "#####", "Err:502",
 		},

@@ -9,7 +9,7 @@ import (
 // checkTotals refuses a row that begins with a label, and looks like the totals of the rows above it. The rows that a
 // Writer has written are data.
 func (f *File) checkTotals(row *Row, isLast bool) error {
-	if f.opts.AsIs || f.header.reason >= 0 || row.place.Number == 1 {
+	if f.opts.AsIs || f.header.reason >= 0 || row.isFirstAndFull() {
 		return nil
 	}
 
@@ -22,6 +22,12 @@ func (f *File) checkTotals(row *Row, isLast bool) error {
 	}
 
 	return err
+}
+
+// isFirstAndFull reports whether a row is the first, and has a value in each column. Totals that precede their rows
+// have empty cells.
+func (r *Row) isFirstAndFull() bool {
+	return r.place.Number == 1 && len(withoutEmpty(r.cells)) >= len(r.header.columns)
 }
 
 // saysTotals reports whether a row has a label such as Total, and a number. Only the last row may have further text.
@@ -102,8 +108,10 @@ func labelOf(cells []string) (label string, rest []string) {
 	return cells[first], cells[first+1:]
 }
 
-var totalsWords = strings.Fields("total totals totale subtotal sub-total grandtotal grand-total totaal sum suma " +
-	"somme summe gesamtsumme zwischensumme ergebnis gesamtergebnis zwischenergebnis gesamt")
+var totalsWords = strings.Fields(`total totals totale totaal sum suma somme
+	subtotal subtotals subtotale sub-total sub-totals sub-totale
+	grandtotal grandtotals grandtotale grand-total grand-totals grand-totale
+	summe gesamtsumme zwischensumme ergebnis gesamtergebnis zwischenergebnis gesamt`)
 
 // isTotalsLabel reports whether a text begins or ends with a word such as Total.
 func isTotalsLabel(text string) bool {
