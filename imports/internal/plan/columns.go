@@ -60,7 +60,8 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 		isEmpty := true
 		for i, read := range readers {
 			if strings.TrimSpace(row.Text(key[i])) != "" {
-				parts[i], isEmpty = read((*table.Row)(row)), false
+				parts[i] = read((*table.Row)(row))
+				isEmpty = false
 			}
 		}
 

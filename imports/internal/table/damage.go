@@ -58,8 +58,14 @@ func (r *Row) checkDigits(c cell) error {
 	return nil
 }
 
+// isLongCode reports whether a text is a number with more significant digits than a spreadsheet keeps.
+func isLongCode(text string) bool {
+	return isDigits(text) && len(strings.Trim(text, "0")) > spreadsheetDigits
+}
+
+// isPadded reports whether a long text is a number that a spreadsheet could have filled with zeros.
 func isPadded(text string) bool {
-	return isDigits(text) && text[0] != '0' && len(strings.TrimRight(text, "0")) <= spreadsheetDigits
+	return isDigits(text) && text[0] != '0' && !isLongCode(text)
 }
 
 // placeholders are what databases and data frames write for a missing value.

@@ -62,7 +62,7 @@ func (f *File) scanEvidence(column string) (evidence, error) {
 			text := strings.TrimSpace(c.text)
 			if n, ok := parseNumber(text); ok {
 				shown |= n.shows
-				e.hasLongCode = e.hasLongCode || isDigits(text) && len(strings.Trim(text, "0")) > spreadsheetDigits
+				e.hasLongCode = e.hasLongCode || isLongCode(text)
 				e.currency = cmp.Or(e.currency, n.currency)
 				e.currencies = e.currencies || n.currency != 0 && n.currency != e.currency
 			} else if t, err := parseTime(text); err == nil {

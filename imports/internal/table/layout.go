@@ -12,14 +12,18 @@ import (
 // dateLayout contains the parts of a layout such as DD.MM.YY. A part is a run of Y, M or D, or literal text.
 type dateLayout []string
 
-var layoutPart = regexp.MustCompile(`Y+|M+|D+|[^YMD]+`)
+var (
+	layoutPart = regexp.MustCompile(`Y+|M+|D+|[^YMD]+`)
+	// sortedFields matches the fields of a complete layout, in alphabetical order.
+	sortedFields = regexp.MustCompile(`^DD? MM? (YY|YYYY)$`)
+)
 
 // parseLayout returns nil for the empty text.
 func parseLayout(text string) (dateLayout, error) {
 	layout := dateLayout(layoutPart.FindAllString(strings.ToUpper(text), -1))
 	fields := slices.DeleteFunc(slices.Clone(layout), func(part string) bool { return !isLayoutField(part) })
 	slices.Sort(fields)
-	if text != "" && !regexp.MustCompile(`^DD? MM? (YY|YYYY)$`).MatchString(strings.Join(fields, " ")) {
+	if text != "" && !sortedFields.MatchString(strings.Join(fields, " ")) {
 		return nil, fmt.Errorf("%w: --date-layout %.60q must have one of YYYY and YY, one of MM and M, and one of DD "+
 			"and D, as in YYMMDD; a time of day after the date needs no layout", event.ErrInvalid, text)
 	}
@@ -78,5 +82,7 @@ func (l dateLayout) parseDate(s *scanner) (t writtenTime, matches bool, err erro
 	}
 
 	// Further digits can only be a time of day, as in 930101082600.
-	return t, slices.Contains([]int{0, len("0826"), len("082600")}, len(leadingDigits(s.rest))), err
+	further := len(leadingDigits(s.rest))
+	matches = further == 0 || further == len("0826") || further == len("082600")
+	return t, matches, err
 }

@@ -71,25 +71,36 @@ func (f *File) styleNotes(prefix string, object *Row) (notes []string, err error
 }
 
 func (f *File) notesFor(column, text string) (notes []string, err error) {
-	var known style
+	for _, c := range choicesIn(text) {
+		known, err := f.known(column, c)
+		if err != nil {
+			return nil, err
+		}
+
+		for convention := decimalPoint; convention <= lastStyle; convention <<= 1 {
+			if known&convention != 0 {
+				notes = append(notes, styleNote(column, convention))
+			}
+		}
+	}
+
+	return notes, nil
+}
+
+// choicesIn returns the choices that the spelling of a value leaves open.
+func choicesIn(text string) []choice {
 	if n, ok := parseNumber(text); ok && n.ambiguous != 0 {
-		known, err = f.known(column, decimalMark)
-	} else if t, invalid := parseTime(text); invalid == nil && (t.isAmbiguous || t.isYearAmbiguous) {
-		var place style
-		if known, err = f.known(column, dateOrder); err == nil && t.isYearAmbiguous {
-			place, err = f.known(column, yearPlace)
-		}
-
-		known |= place
+		return []choice{decimalMark}
 	}
 
-	for convention := decimalPoint; convention <= lastStyle; convention <<= 1 {
-		if known&convention != 0 {
-			notes = append(notes, styleNote(column, convention))
-		}
+	switch t, err := parseTime(text); {
+	case err == nil && t.isYearAmbiguous:
+		return []choice{dateOrder, yearPlace}
+	case err == nil && t.isAmbiguous:
+		return []choice{dateOrder}
+	default:
+		return nil
 	}
-
-	return notes, err
 }
 
 func (r *Row) notes() string {

@@ -143,54 +143,69 @@ func (r *reader) csvRecord() (cells []string, lines int, err error) {
 		return nil, 1, err
 	}
 
-	separator := byte(r.separator)
-	isBlank := func(c rune) bool { return c != r.separator && c != '\n' && unicode.IsSpace(c) }
 	cells = make([]string, 0, r.width)
-	for lines = 1; ; rest = rest[1:] {
+	lines = 1
+	for {
 		var text string
-		if rest = strings.TrimLeftFunc(rest, isBlank); rest[0] == '"' {
-			if text, rest, err = r.quotedCell(rest[1:]); err != nil {
-				return nil, lines + strings.Count(text, "\n") - 1, err
-			}
-
-			lines += strings.Count(text, "\n")
-			rest = strings.TrimLeftFunc(rest, isBlank)
-		} else if end := strings.IndexByte(rest, separator); end >= 0 {
-			text, rest = rest[:end], rest[end:]
-		} else {
-			text, rest = rest[:len(rest)-1], "\n"
+		text, rest, err = r.csvCell(rest)
+		lines += strings.Count(text, "\n")
+		if err != nil {
+			return nil, lines - 1, err // The text of an unclosed cell includes the end of its last line.
 		}
 
 		cells = append(cells, text)
-		if rest == "\n" {
+		switch rune(rest[0]) {
+		case '\n':
 			r.width = len(cells)
 			return cells, lines, nil
-		}
-		if rest[0] != separator {
+		case r.separator:
+			rest = rest[1:]
+		default:
 			return nil, lines, errQuote
 		}
 	}
 }
+
+// csvCell returns the cell at the start of a line, and what follows it. That is at least the end of the line.
+func (r *reader) csvCell(line string) (text, rest string, err error) {
+	line = strings.TrimLeftFunc(line, r.isBlank)
+	if line[0] == '"' {
+		text, rest, err = r.quotedCell(line[1:])
+		return text, strings.TrimLeftFunc(rest, r.isBlank), err
+	}
+
+	end := strings.IndexByte(line, byte(r.separator))
+	if end < 0 {
+		end = len(line) - len("\n")
+	}
+
+	return line[:end], line[end:], nil
+}
+
+func (r *reader) isBlank(c rune) bool { return c != r.separator && c != '\n' && unicode.IsSpace(c) }
 
 // quotedCell takes what follows an opening quote in its line. It returns the cell, and what follows the closing quote.
 // With an error, it returns the text that it has read.
 func (r *reader) quotedCell(line string) (text, rest string, err error) {
 	var cell strings.Builder
 	for {
-		text, rest, hasQuote := strings.Cut(line, `"`)
+		before, after, hasQuote := strings.Cut(line, `"`)
 		switch {
 		case !hasQuote:
-			cell.WriteString(text)
-			if line, err = r.buffer.ReadString('\n'); errors.Is(err, io.EOF) {
-				return cell.String(), "", errQuote
-			} else if err != nil {
+			cell.WriteString(before)
+			line, err = r.buffer.ReadString('\n')
+			if errors.Is(err, io.EOF) {
+				err = errQuote
+			}
+			if err != nil {
 				return cell.String(), "", err
 			}
-		case rest[0] == '"':
-			cell.WriteString(line[:len(text)+1])
-			line = rest[1:]
+		case after[0] == '"': // A doubled quote stands for one.
+			cell.WriteString(before)
+			cell.WriteByte('"')
+			line = after[1:]
 		default:
-			return cell.String() + text, rest, nil
+			return cell.String() + before, after, nil
 		}
 	}
 }

@@ -85,13 +85,15 @@ type accentFinder struct {
 }
 
 func (a *accentFinder) Write(p []byte) (int, error) {
-	if !a.isFound {
-		i := slices.IndexFunc(p, func(b byte) bool { return b >= utf8.RuneSelf })
-		if a.isFound = i >= 0; !a.isFound {
-			i = len(p)
-		}
+	if a.isFound {
+		return len(p), nil
+	}
 
+	if i := slices.IndexFunc(p, func(b byte) bool { return b >= utf8.RuneSelf }); i >= 0 {
 		a.offset += int64(i)
+		a.isFound = true
+	} else {
+		a.offset += int64(len(p))
 	}
 
 	return len(p), nil

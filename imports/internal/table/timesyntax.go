@@ -96,7 +96,8 @@ func (t *writtenTime) parseDate(s *scanner) (err error) {
 		year, day = first, third
 	case mayBeginWithYear && (len(third) == 1 || !isBetween(first, 1, 31)):
 		year, day = first, third
-		beginsWithYear, t.shows = true, yearFirst
+		beginsWithYear = true
+		t.shows = yearFirst
 	case !isDigits(first):
 		month, day = first, second
 	}
@@ -111,7 +112,9 @@ func (t *writtenTime) parseDate(s *scanner) (err error) {
 	if isNumeric && !beginsWithYear {
 		t.orderDayAndMonth(separator)
 	}
-	if t.isYearAmbiguous = mayBeginWithYear && !beginsWithYear; !t.isYearAmbiguous && !beginsWithYear {
+
+	t.isYearAmbiguous = mayBeginWithYear && !beginsWithYear
+	if !mayBeginWithYear && !beginsWithYear {
 		t.shows |= yearLast
 	}
 
