@@ -5,7 +5,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -165,7 +164,11 @@ func (m *Memory) States[S proto.Message](aggregate *decider.Aggregate[S]) iter.S
 
 // nameOf reverses splitTenant.
 func nameOf(stream event.Address) event.StreamID {
-	return event.StreamID(strings.TrimPrefix(stream.Tenant+"/", "/")) + stream.Stream
+	if stream.Tenant == "" {
+		return stream.Stream
+	}
+
+	return event.StreamID(stream.Tenant+"/") + stream.Stream
 }
 
 // Events returns the events of a stream, oldest first. The caller must not modify them.

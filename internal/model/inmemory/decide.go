@@ -2,7 +2,6 @@ package inmemory
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 
 // Decision is the result of a command, before anything has changed.
 type Decision struct {
-	Kind event.Kind
 	// Err is nil if the command is accepted. It is an *event.Rejection, unless the application has a bug.
 	Err error
 	// Streams are those that the handlers have used, beginning with the command's. Events are those that the handlers
@@ -32,12 +30,12 @@ type Decision struct {
 func (s *Streams) Decide(cmd *wire.Command, body proto.Message, now time.Time) Decision {
 	typ, commandType, violation := s.validate(cmd, body)
 	if violation != nil {
-		return Decision{Kind: event.Invalid, Err: violation}
+		return Decision{Err: violation}
 	}
 
 	target := s.Load(typ.At(cmd.Tenant, cmd.Stream))
 	if conflict := aggregates.CheckPreconditions(cmd, target, now); conflict != nil {
-		return Decision{Kind: event.Conflict, Err: conflict}
+		return Decision{Err: conflict}
 	}
 
 	aggregates.CompleteCommand(cmd, target, now)
@@ -53,15 +51,6 @@ func (s *Streams) Decide(cmd *wire.Command, body proto.Message, now time.Time) D
 	}
 	if decision.Err == nil && cmd.Boundary != "" {
 		decision.Err = s.checkUnique(cmd.Tenant, decision.Streams)
-	}
-
-	switch rejection, isRejection := errors.AsType[*event.Rejection](decision.Err); {
-	case isRejection:
-		decision.Kind = aggregates.KindOf(rejection, commandType.Transaction)
-	case decision.Err != nil:
-		decision.Kind = event.Rejected
-	default:
-		decision.Kind = event.Accepted
 	}
 
 	return decision

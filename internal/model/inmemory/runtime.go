@@ -83,7 +83,6 @@ func (r *Runtime) DeadJobs() []DeadJob { return slices.Concat(r.deadJobs, r.time
 
 // Result is the outcome of a command.
 type Result struct {
-	Kind event.Kind
 	// Err is nil if the command is accepted. It is an *event.Rejection, unless the application has a bug.
 	Err    error
 	Events []*event.Recorded
@@ -95,10 +94,10 @@ func (r *Runtime) Send(cmd wire.Command, body proto.Message) Result {
 	var err error
 	r.command = cmd
 	if r.encoded, err = codec.AppendMarshal(r.encoded[:0], body); err != nil {
-		return Result{Kind: event.Invalid, Err: err}
+		return Result{Err: err}
 	}
 	if violation := aggregates.CheckInput(&r.command, codec.ContentTypeProtobuf, r.encoded, body); violation != nil {
-		return Result{Kind: event.Invalid, Err: violation}
+		return Result{Err: violation}
 	}
 
 	result := r.execute(&r.command, body)
@@ -147,28 +146,29 @@ func (r *Runtime) settle() {
 }
 
 // execute decides a command, and appends its events.
-func (r *Runtime) execute(cmd *wire.Command, body proto.Message) (result Result) {
+func (r *Runtime) execute(cmd *wire.Command, body proto.Message) Result {
 	var decision Decision
+	var events []*event.Recorded
 	err := usercode.Catch(func() (err error) {
 		decision = r.Decide(cmd, body, r.now)
 		if decision.Err == nil {
-			result.Events, err = record(cmd, decision)
+			events, err = record(cmd, decision)
 		}
 
 		return err
 	})
 	if err != nil {
-		decision = Decision{Kind: event.Rejected, Err: fmt.Errorf("%w: %w", event.ErrInternal, err)}
-	} else if _, isRejection := errors.AsType[*event.Rejection](decision.Err); decision.Err != nil && !isRejection {
-		decision.Err = fmt.Errorf("%w: %w", event.ErrInternal, decision.Err)
+		return Result{Err: fmt.Errorf("%w: %w", event.ErrInternal, err)}
+	}
+	if _, isRejection := errors.AsType[*event.Rejection](decision.Err); isRejection {
+		return Result{Err: decision.Err}
+	}
+	if decision.Err != nil {
+		return Result{Err: fmt.Errorf("%w: %w", event.ErrInternal, decision.Err)}
 	}
 
-	result.Kind, result.Err = decision.Kind, decision.Err
-	if decision.Err == nil {
-		r.append(cmd, decision.Streams, result.Events)
-	}
-
-	return result
+	r.append(cmd, decision.Streams, events)
+	return Result{Events: events}
 }
 
 // record returns the events of a decision as consumers get them. It fails if one of them cannot be stored.
