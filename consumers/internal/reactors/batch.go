@@ -136,7 +136,7 @@ func (t *transactor) readWanted(ctx context.Context, fetches kgo.Fetches) ([]pol
 
 // processEvent reacts to an event, or dead-letters it. It returns an error if the event must wait.
 func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorded *sourceEvent) error {
-	t.awaited = t.awaited || recorded.Awaited
+	t.pacer.add(recorded.ChainOrigin(), recorded.Awaited)
 	changes := tx.change(assigned)
 	existing, exists := assigned.deadLetters.at(recorded.Offset)
 	switch {

@@ -223,10 +223,7 @@ type transactor struct {
 	isDraining bool
 	// committed reports whether the last transaction was committed.
 	committed bool
-	// ended is when the last transaction for polled events ended. awaited reports whether a caller waits for the
-	// reactions to these events.
-	ended   time.Time
-	awaited bool
+	pacer     pacer
 	// skippedSince is when the oldest skipped event whose offset is not committed yet was polled. It is zero if there
 	// is no such event.
 	skippedSince time.Time
@@ -274,7 +271,9 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 			return nil
 		}
 
-		t.pauseIfBusy(ctx, fetches.NumRecords())
+		if t.pacer.pauseAfter(time.Now(), fetches.NumRecords() >= t.limit.apply(largeBatch)) {
+			_ = backoff.Sleep(ctx, busyPause) // the next poll notices if ctx has ended
+		}
 	}
 
 	t.assignments.advance(lastOffsets(fetches))
@@ -294,24 +293,4 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 // areRequestsDue reports whether the requests must be read again.
 func (t *transactor) areRequestsDue() bool {
 	return time.Since(t.requestsReadAt) >= t.reactor.cfg.DeadLetterPollInterval
-}
-
-const (
-	// A reactor is busy if two transactions end within busyInterval. It then pauses for busyPause, unless the second
-	// transaction had at least largeBatch records.
-	busyInterval = 100 * time.Millisecond
-	busyPause    = 40 * time.Millisecond
-	largeBatch   = 100
-)
-
-// pauseIfBusy lets the next batch of a busy reactor grow. Each transaction of the reactor causes a transaction in a
-// processor and another in the read models, and a transaction costs about the same for one command as for a hundred.
-// There is no pause while a caller waits for reactions.
-func (t *transactor) pauseIfBusy(ctx context.Context, records int) {
-	busy := time.Since(t.ended) < busyInterval && records < t.limit.apply(largeBatch) && !t.awaited
-	t.ended = time.Now()
-	t.awaited = false
-	if busy {
-		_ = backoff.Sleep(ctx, busyPause) // the next poll notices if ctx has ended
-	}
 }
