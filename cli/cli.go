@@ -38,7 +38,7 @@ type cli struct {
 	Migrate migrateCmd `cmd:"" group:"Run" help:"Prepare an upgrade or a rollback to this program: create its topics and build its read models, while the previous release keeps running. Takes the settings of serve."`
 
 	Publish  cmdline.Publish      `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is refused."`
-	Import   importserver.Command `cmd:"" group:"Streams" help:"Import a CSV or JSON Lines file as commands. Exits with 1 if a row is refused, or a saga fails."`
+	Import   importserver.Command `cmd:"" group:"Streams" help:"Import the rows of files as commands. Exits with 1 if a row is refused, a saga fails, or deadlines are left overdue."`
 	Stream   streamCmd            `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
 	Refusals refusalsCmd          `cmd:"" group:"Streams" help:"List the commands that were refused, by sender, code and time."`
 

@@ -175,7 +175,7 @@ func (d *devSession) onStarted(ctx context.Context, system app.Started) error {
 	isComplete, err := d.file.Run(ctx, importserver.System{
 		Settings: system.Settings,
 		Program:  system.Program,
-		Sender:   system.Senders.ForService(program.CommandLine),
+		Senders:  system.Senders,
 		Client:   system.Client,
 		Kafka:    system.Kafka,
 		Pool:     system.Consumers.Store.Pool(),

@@ -92,6 +92,8 @@ type importSystem struct {
 	prog *program.Program
 	app  *cqrsflow.App
 	dir  string
+	// importFlags are added to each import.
+	importFlags string
 }
 
 func startImportSystem(t *testing.T, parts ...cqrsflow.Part) importSystem {
@@ -115,11 +117,18 @@ func startImportSystem(t *testing.T, parts ...cqrsflow.Part) importSystem {
 	return importSystem{t: t, prog: prog, app: server, dir: cfg.DataDir}
 }
 
-func (s importSystem) in(t *testing.T) importSystem { return importSystem{t, s.prog, s.app, s.dir} }
+func (s importSystem) in(t *testing.T) importSystem {
+	s.t = t
+	return s
+}
 
 // run runs a subcommand, checks its exit code, and returns its output and its errors.
 func (s importSystem) run(wantCode int, args, stdin string) (stdout, stderr string) {
 	s.t.Helper()
+	if strings.HasPrefix(args, "import ") {
+		args += s.importFlags
+	}
+
 	var out, errs bytes.Buffer
 	code := commandLine.Run(s.t.Context(), &cmdline.Env{
 		Program: s.prog, Args: strings.Fields(args), Environ: []string{"CQRSFLOW_DATA=" + s.dir},
@@ -169,6 +178,7 @@ func (s importSystem) amounts(purse string) (amounts []int) {
 func TestImport(t *testing.T) {
 	t.Parallel()
 	system := startImportSystem(t, purseParts()...)
+	system.importFlags = " --notify mails"
 	for name, test := range map[string]func(importSystem){
 		"sagas keep the order":          importSystem.sagasKeepTheOrder,
 		"a paused reactor":              importSystem.aPausedReactorStopsTheImport,
@@ -176,6 +186,7 @@ func TestImport(t *testing.T) {
 		"dead letters":                  importSystem.deadLettersAreReported,
 		"changed rows":                  importSystem.aChangedRowIsNotApplied,
 		"refused rows":                  importSystem.refusedRowsCanBeCorrected,
+		"subscribers":                   importSystem.subscribersNeedConsent,
 		"a wrong row":                   importSystem.aWrongRowPreventsTheImport,
 		"columns without code":          importSystem.columnsBecomeFields,
 		"independent rows wait at last": importSystem.independentRowsAreAwaitedAtTheEnd,
@@ -300,11 +311,22 @@ func (s importSystem) refusedRowsCanBeCorrected() {
 	require.NoError(s.t, os.WriteFile(path, bytes.ReplaceAll(refused, []byte("typo"), []byte("r")), 0o600))
 
 	_, errs := s.run(2, "import ledger "+path+" --refused "+path, "")
-	assert.Contains(s.t, errs, "would overwrite the file that is imported")
+	assert.Contains(s.t, errs, "would overwrite "+path+", which")
 
 	report, _ = s.run(0, "import ledger "+path, "")
 	assert.Contains(s.t, report, "2 accepted, 1 imported before")
 	assert.Equal(s.t, []int{1, 2, 3}, s.amounts("r"))
+}
+
+func (s importSystem) subscribersNeedConsent() {
+	for _, flags := range []string{"", " --notify letters"} {
+		unasked := s
+		unasked.importFlags = flags
+		_, errs := unasked.run(2, "import ledger -", ledgerHeader+"n1,open,n,0,\n")
+		assert.Contains(s.t, errs, "--notify mails")
+	}
+
+	assert.Contains(s.t, s.load(0, "n1,open,n,0,\n"), "1 accepted")
 }
 
 func (s importSystem) aWrongRowPreventsTheImport() {
@@ -321,13 +343,15 @@ func (s importSystem) aWrongRowPreventsTheImport() {
 
 func (s importSystem) columnsBecomeFields() {
 	s.run(0, "import purse/open-wallet - --stream name --key name", `{"name": "BANK CHARGES", "balance": 1}`)
-	s.run(0, "import purse/open-wallet - --stream name --key name --null NULL", "name,balance\n10248,NULL")
-	s.run(0, "import purse/credit - --stream name --key name --ids numbers --time 2009-01-31 --time-zone Asia/Tokyo",
+	s.run(0, "import purse/open-wallet - --stream name --key name --null NULL --new-flags",
+		"name,balance\n10248,NULL")
+	s.run(0, "import purse/credit - --stream name --key name --ids numbers "+
+		"--time 2009-01-31 --time-zone Asia/Tokyo",
 		"name,amount\n10248.0,3")
 	assert.Equal(s.t, time.Date(2009, 1, 30, 15, 0, 0, 0, time.UTC), s.credits("10248")[0].Time.UTC())
 
 	report, _ := s.run(0, "import purse/credit - --skip 1 --header ref,day,amount,text --only amount "+
-		"--set purse=10248 --stream purse --key ref --time day --date-layout YYMMDD",
+		"--set purse=10248 --stream purse --key ref --time day --date-layout YYMMDD --new-flags",
 		"Account 10248\nr-1;090201;4;Gebühr\n")
 	assert.Equal(s.t, `Read as CSV with semicolons.
   Line 1 was skipped: "Account 10248"
@@ -338,7 +362,7 @@ func (s importSystem) columnsBecomeFields() {
 	assert.Equal(s.t, []int{3, 4}, s.amounts("10248"))
 	assert.Equal(s.t, time.Date(2009, 2, 1, 0, 0, 0, 0, time.UTC), s.credits("10248")[1].Time.UTC())
 
-	const flags = "import purse/credit - --stream Konto --time Tag --column Betrag=amount --ignore Text"
+	const flags = "import purse/credit - --stream Konto --time Tag --column Betrag=amount --ignore Text --new-flags"
 	clean := "Konto,Tag,Betrag,Text\nBANK CHARGES,2010-12-01,1200,a\nBANK CHARGES,2010-12-24,5,b\n"
 	s.run(0, flags+" --key Konto,Tag", clean)
 
@@ -358,6 +382,7 @@ func (s importSystem) columnsBecomeFields() {
 func TestImportKeepsTenantsApart(t *testing.T) {
 	t.Parallel()
 	s := startImportSystem(t, append(purseParts(), cqrsflow.Tenants())...)
+	s.importFlags = " --notify mails"
 
 	_, errs := s.run(1, "import ledger -", ledgerHeader+"1,open,a,0,\n")
 	assert.Contains(t, errs, "name one with --tenant")
@@ -378,7 +403,8 @@ func TestADryRunNeedsNoServerAndNamesSubscribers(t *testing.T) {
 	out, _ := s.run(0, "import ledger - --dry-run --json", ledgerHeader+"1,open,a,0,\n2,credit,a,1,\n2,credit,a,1,\n")
 	assert.JSONEq(t, `{"rows": 3, "commands": {"school.v1.OpenWallet": 1, "school.v1.Credit": 2},
 		"awaited": ["reactor credits", "reactor taxes"], "outward": ["subscriber mails"],
-		"reading": {"format": "CSV with commas", "headerLine": 1, "skipped": [], "remarks": []}}`, out)
+		"deadlines": [], "held": [],
+		"files": [{"file": "-", "format": "CSV with commas", "headerLine": 1, "skipped": [], "remarks": []}]}`, out)
 
 	const open = "import --dry-run purse/open-wallet - --column amount=balance "
 	for args, want := range map[string]string{

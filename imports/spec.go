@@ -37,8 +37,8 @@ type Spec struct {
 	// Independent declares that no row depends on what reactors do for an earlier row, so the import need not wait for
 	// them between rows. The commands of one stream always keep the order of the file.
 	//
-	// An import never waits for other traffic, subscribers or deadlines, so the system can be live. Nor does it wait
-	// after a row whose events no reactor handles.
+	// An import never waits for other traffic or for subscribers, so the system can be live. Nor does it wait after a
+	// row whose events no reactor handles. With --deadlines fire, it still waits whenever the time of the rows changes.
 	Independent bool
 	// Commands returns the commands for a row, or for a group of rows, in the order in which they must be decided. It
 	// gets at least one row, and may return no commands. To report a wrong value with its column, call [Row.Fail].
@@ -54,6 +54,7 @@ type Command struct {
 	// Body is the command. Its type determines the aggregate type.
 	Body proto.Message
 	// Time is the effective time, at which the action happened. Zero means the time at which the command is decided.
+	// To merge several files, or to fire deadlines between rows, all commands need times, which never decrease.
 	Time time.Time
 	// Metadata is copied to the command's events. Optional.
 	Metadata event.Metadata

@@ -23,11 +23,12 @@ type SendFunc = func(
 func (g *Groups) StartDeadlines(deadlines []Deadline, send SendFunc) {
 	for _, d := range deadlines {
 		scheduler := &deadline.Scheduler{
-			Deadline: d,
-			States:   readstore.NewStates(g.Store.Pool(), d.List),
-			Do:       send,
-			Now:      g.ReachedTime,
-			Logger:   g.Log,
+			Deadline:   d,
+			States:     readstore.NewStates(g.Store.Pool(), d.List),
+			Do:         send,
+			CheckPause: g.pauseCheck(d.Name()),
+			Now:        g.ReachedTime,
+			Logger:     g.Log,
 		}
 		consumer := admin.Deadline{Scheduler: scheduler}
 		g.Consumers = append(g.Consumers, consumer)

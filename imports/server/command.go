@@ -1,11 +1,15 @@
 package server
 
 import (
-	"fmt"
+	"errors"
 	"io"
 	"log/slog"
+	"strings"
+
+	"github.com/alecthomas/kong"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/imports/internal/load"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
@@ -14,10 +18,11 @@ import (
 // Command is the subcommand `import`.
 type Command struct {
 	cmdline.OutputFlags
+	DryRun bool `name:"dry-run" help:"Only check the files, and name the deadlines and consumers that need consent. Needs no server."`
+	NoWait bool `name:"no-wait" help:"End when the last row is decided, without waiting for read models or reporting dead letters."`
+	Common
 	Source
-	DryRun   bool             `name:"dry-run" help:"Only check the file, and name the consumers that would call other systems. Needs no server."`
-	Refused  string           `type:"path" placeholder:"FILE" help:"Write the rows that were not applied to a file, with the reasons. It can be corrected and imported."`
-	NoWait   bool             `name:"no-wait" help:"End when the last row is decided, without waiting for read models or reporting dead letters."`
+	More     []string         `arg:"" optional:"" passthrough:"partial" help:"Further pairs of a name and a file, whose rows are merged by their times. The flags from --stream to --refused apply to the file that they follow."`
 	Settings cmdline.Settings `embed:""`
 }
 
@@ -26,15 +31,20 @@ func NewCommand() Command {
 	return Command{Settings: cmdline.NewSettings("General", "Kafka", "Postgres", "Principals", "Operator")}
 }
 
-// Run checks the file, imports it, and prints the report.
-func (c *Command) Run(env *cmdline.Env) error {
+// Run checks the files, imports them, and prints the report.
+func (c *Command) Run(env *cmdline.Env, parsed *kong.Context) error {
+	sources, err := c.parseSources(parsed)
+	if err != nil {
+		return err
+	}
+
 	settings, err := c.findSettings(env)
 	if err != nil {
 		return err
 	}
 
 	display := cmdline.NewDisplay(env.Stderr)
-	checked, err := c.Check(env, settings, display)
+	checked, err := c.check(env, sources, settings, display)
 	if err != nil {
 		return err
 	}
@@ -44,9 +54,12 @@ func (c *Command) Run(env *cmdline.Env) error {
 		preview := checked.preview()
 		return c.Print(env, preview, preview.write)
 	}
+	if questions := checked.questions(); len(questions) > 0 {
+		return cmdline.UsageErrorf("nothing was sent.\n\n%s\n", strings.Join(questions, "\n\n"))
+	}
 
-	return cmdline.WithPublisher(env, settings, checked.reach.Logs, func(sender producerserver.Sender) error {
-		return c.send(env, checked, System{Settings: settings, Program: env.Program, Sender: sender}, display)
+	return cmdline.WithPublisher(env, settings, checked.reach.Logs, func(senders producerserver.Senders) error {
+		return c.send(env, checked, System{Settings: settings, Program: env.Program, Senders: senders}, display)
 	})
 }
 
@@ -58,8 +71,13 @@ func (c *Command) findSettings(env *cmdline.Env) (*config.Settings, error) {
 	return c.Settings.Find(env, "import", "kafka.brokers", "postgres.url")
 }
 
-// send imports the file into a system that has no connections yet.
-func (c *Command) send(env *cmdline.Env, checked *Checked, system System, display *cmdline.Display) (err error) {
+// send imports the files into a system that has no connections yet.
+func (c *Command) send(env *cmdline.Env, checked *Checked, system System, display *cmdline.Display) error {
+	ctx, err := cmdline.WithAuthor(env.Ctx, load.Verb, system.Settings.Operator.By)
+	if err != nil {
+		return err
+	}
+
 	if system.Kafka, err = system.Settings.Kafka.Options(); err != nil {
 		return err
 	}
@@ -68,32 +86,25 @@ func (c *Command) send(env *cmdline.Env, checked *Checked, system System, displa
 	}
 	defer system.Client.Close()
 
-	store, err := consumerserver.OpenStore(env.Ctx, system.Settings, slog.New(slog.DiscardHandler))
+	store, err := consumerserver.OpenStore(ctx, system.Settings, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
 	defer store.Close()
 	system.Pool = store.Pool()
 
-	options := options{noWait: c.NoWait}
-	if c.Refused != "" {
-		if options.refused, err = createRefusedFile(c.Refused, c.File, checked.file); err != nil {
-			return err
-		}
-		defer options.refused.discard()
-	}
-
-	details := fmt.Sprintf("%s with %d commands", checked.name, checked.plan.Commands)
-	if err := cmdline.Record(env.Ctx, system.Settings, "import", details); err != nil {
+	refused, err := checked.createRefusedFiles()
+	if err != nil {
 		return err
 	}
+	defer refused.discard()
 
-	report, runErr := checked.run(env.Ctx, system, display, options)
-	full := fullReport{checked.file.Reading(), report}
-	err = c.PrintCheck(env, full, report.IsComplete(), func(w io.Writer) {
-		writeReading(w, full.Reading)
-		writeReport(w, &report, c.Refused)
-	})
+	report, runErr := checked.run(ctx, system, display, options{noWait: c.NoWait, refused: refused})
+	if _, isNotStarted := errors.AsType[*load.NotStartedError](runErr); isNotStarted {
+		return runErr
+	}
+
+	err = c.PrintCheck(env, report, report.IsComplete(), func(w io.Writer) { report.write(w, "") })
 	if runErr != nil {
 		return runErr
 	}

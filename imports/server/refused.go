@@ -10,19 +10,48 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 )
 
-// refusedFile receives the rows that were not applied.
+// refusedFile receives the rows of a file that were not applied.
 type refusedFile struct {
 	source *table.File
 	out    *os.File
 	rows   *table.Writer
 }
 
-// createRefusedFile creates or empties the file at path. source is the content of the file at sourcePath.
-func createRefusedFile(path, sourcePath string, source *table.File) (*refusedFile, error) {
+// refusedFiles contains an entry for each file that has --refused.
+type refusedFiles map[*plan.File]*refusedFile
+
+// createRefusedFiles creates or empties the files.
+func (c *Checked) createRefusedFiles() (refusedFiles, error) {
+	files := refusedFiles{}
+	var taken []string
+	for _, source := range c.sources {
+		taken = append(taken, source.File)
+	}
+
+	for i, source := range c.sources {
+		if source.Refused == "" {
+			continue
+		}
+
+		out, err := createUnlessTaken(source.Refused, taken)
+		if err != nil {
+			files.discard()
+			return nil, err
+		}
+
+		taken = append(taken, source.Refused)
+		files[c.plan.Files[i]] = &refusedFile{source: c.tables[i], out: out, rows: c.tables[i].NewWriter(out)}
+	}
+
+	return files, nil
+}
+
+func createUnlessTaken(path string, taken []string) (*os.File, error) {
 	existing, _ := os.Stat(path) // OpenFile reports all errors that matter
-	imported, _ := os.Stat(sourcePath)
-	if os.SameFile(existing, imported) {
-		return nil, cmdline.UsageErrorf("--refused would overwrite the file that is imported; name another file")
+	for _, other := range taken {
+		if info, _ := os.Stat(other); os.SameFile(existing, info) {
+			return nil, cmdline.UsageErrorf("--refused would overwrite %s, which this import uses", other)
+		}
 	}
 
 	const ownerOnly = 0o600 // The rows may have personal data.
@@ -31,11 +60,16 @@ func createRefusedFile(path, sourcePath string, source *table.File) (*refusedFil
 		return nil, fmt.Errorf("--refused: %w", err)
 	}
 
-	return &refusedFile{source: source, out: out, rows: source.NewWriter(out)}, nil
+	return out, nil
 }
 
 // add writes all rows of an entry, because they can only be imported together.
-func (f *refusedFile) add(entry *plan.Entry, reason string) error {
+func (files refusedFiles) add(entry *plan.Entry, reason string) error {
+	f := files[entry.File()]
+	if f == nil {
+		return nil
+	}
+
 	for _, place := range entry.Places {
 		row, err := f.source.RowAt(place)
 		if err == nil {
@@ -49,13 +83,21 @@ func (f *refusedFile) add(entry *plan.Entry, reason string) error {
 	return nil
 }
 
-func (f *refusedFile) finish() error {
-	if err := cmp.Or(f.rows.Flush(), f.out.Close()); err != nil {
+func (files refusedFiles) finish() (err error) {
+	for _, f := range files {
+		err = cmp.Or(err, f.rows.Flush(), f.out.Close())
+	}
+
+	if err != nil {
 		return fmt.Errorf("write the refused rows: %w", err)
 	}
 
 	return nil
 }
 
-// discard closes the file unless finish has done that.
-func (f *refusedFile) discard() { _ = f.out.Close() }
+// discard closes the files unless finish has done that.
+func (files refusedFiles) discard() {
+	for _, f := range files {
+		_ = f.out.Close()
+	}
+}

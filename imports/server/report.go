@@ -7,44 +7,53 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/imports/internal/load"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
 	"github.com/cqrsflow/cqrsflow/internal/base/terminal"
 )
 
-// preview is the result of a dry run.
-type preview struct {
-	Reading table.Reading `json:"reading"`
-	Rows    int           `json:"rows"`
-	// Commands counts the commands by their types.
-	Commands map[string]int `json:"commands"`
-	// Awaited are the reactors that each row may wait for.
-	Awaited []string `json:"awaited"`
-	// Outward are the consumers that may pass the events to other systems.
-	Outward []string `json:"outward"`
+// fileReading says how a file has been read.
+type fileReading struct {
+	File string `json:"file"`
+	table.Reading
+	// refusedPath is the value of --refused.
+	refusedPath string
 }
 
-func (c *Checked) preview() preview {
-	p := preview{
-		Reading: c.file.Reading(), Rows: c.plan.Rows, Commands: c.plan.ByType, Awaited: []string{}, Outward: []string{},
+func (c *Checked) readings() (readings []fileReading) {
+	for i, source := range c.sources {
+		readings = append(readings, fileReading{source.File, c.tables[i].Reading(), source.Refused})
 	}
-	for _, reactor := range c.reach.Reactors {
-		if !c.plan.Independent {
-			p.Awaited = append(p.Awaited, reactor.Describe().String())
+
+	return readings
+}
+
+// heldDeadlines returns the deadlines that cannot be fired between the rows, although the flags ask for that.
+func (c *Checked) heldDeadlines() []string {
+	names := []string{}
+	for _, deadline := range c.deadlines {
+		if c.common.Deadlines == fireDeadlines && !deadline.UsesDueTime {
+			names = append(names, deadline.Name())
 		}
 	}
 
-	for _, consumer := range c.reach.Outward {
-		p.Outward = append(p.Outward, consumer.String())
-	}
-
-	return p
+	return names
 }
 
-// writeReading says how the file has been read.
+func writeReadings(w io.Writer, files []fileReading) {
+	for _, file := range files {
+		if len(files) > 1 {
+			fmt.Fprintf(w, "%s: ", terminal.OneLine(file.File))
+		}
+
+		writeReading(w, file.Reading)
+	}
+}
+
 func writeReading(w io.Writer, reading table.Reading) {
-	fmt.Fprintf(w, "Read as %s", reading.Format)
+	fmt.Fprintf(w, "Read as %s", terminal.OneLine(reading.Format))
 	if reading.HeaderLine > 0 {
 		fmt.Fprintf(w, ", with the header in line %d", reading.HeaderLine)
 	}
@@ -63,48 +72,36 @@ func writeReading(w io.Writer, reading table.Reading) {
 	}
 }
 
-func (p preview) write(w io.Writer) {
-	writeReading(w, p.Reading)
-	fmt.Fprintf(w, "The file has no errors, and nothing was sent. Its %s would send:\n", count(p.Rows, "row"))
-	for _, commandType := range slices.Sorted(maps.Keys(p.Commands)) {
-		fmt.Fprintf(w, "  %d\t%s\n", p.Commands[commandType], commandType)
-	}
-
-	if len(p.Awaited) > 0 {
-		fmt.Fprintf(w, "To keep the file's order, each row may wait for: %s.\n", strings.Join(p.Awaited, ", "))
-	}
-	if len(p.Outward) == 0 {
-		fmt.Fprintln(w, "No subscriber and no outbound topic handles the events.")
-	}
-
-	p.writeOutward(w)
-}
-
-// writeOutward names the consumers that may pass the events to other systems, if there are any.
-func (p preview) writeOutward(w io.Writer) {
-	if len(p.Outward) > 0 {
-		fmt.Fprintf(w, "The events may reach other systems through: %s.\n", strings.Join(p.Outward, ", "))
+func writeHeld(w io.Writer, held []string) {
+	if len(held) > 0 {
+		fmt.Fprintf(w, "These deadlines do not fire between rows, because they have cqrsflow.FiringTime: %s.\n",
+			strings.Join(held, ", "))
 	}
 }
 
-// fullReport is the result of an import.
-type fullReport struct {
-	Reading table.Reading `json:"reading"`
+// report is the result of an import.
+type report struct {
+	Files []fileReading `json:"files"`
+	// Held is the result of heldDeadlines.
+	Held []string `json:"held"`
 	load.Report
 }
 
-// writeReport writes a report for people. refusedPath is the file with the refused rows, or empty.
-func writeReport(w io.Writer, report *load.Report, refusedPath string) {
-	fmt.Fprintf(w, "%s, %s: %s\n", count(report.Rows, "row"), count(report.Commands, "command"), summaryOf(report))
-	if report.Uncompared > 0 {
+// write writes the report for people. prefix precedes its summary.
+func (r *report) write(w io.Writer, prefix string) {
+	writeReadings(w, r.Files)
+	fmt.Fprintf(w, "%s%s, %s: %s\n",
+		prefix, count(r.Rows, "row"), count(r.Commands, "command"), summaryOf(&r.Report))
+	if r.Uncompared > 0 {
 		fmt.Fprintf(w, "Not compared with the file, because they are older than the deduplication window or had "+
 			"another signature: %s. If their rows have changed, the changes were not applied.\n",
-			count(report.Uncompared, "command"))
+			count(r.Uncompared, "command"))
 	}
 
-	writeRefusals(w, report, refusedPath)
-	writeDeadLetters(w, report)
-	for _, reason := range report.Behind {
+	r.writeDeadlines(w)
+	r.writeRefusals(w)
+	r.writeDeadLetters(w)
+	for _, reason := range r.Behind {
 		fmt.Fprintf(w, "\nQueries may not show the import yet, because %s.\n", reason)
 	}
 }
@@ -131,45 +128,86 @@ func summaryOf(report *load.Report) string {
 	return strings.Join(parts, ", ")
 }
 
-func writeRefusals(w io.Writer, report *load.Report, refusedPath string) {
-	if report.RefusedRows == 0 {
+func (r *report) writeDeadlines(w io.Writer) {
+	for _, deadline := range slices.Sorted(maps.Keys(r.Fired)) {
+		fmt.Fprintf(w, "The deadline %s has fired %s.\n", deadline, count(r.Fired[deadline], "time"))
+	}
+
+	writeHeld(w, r.Held)
+	if len(r.Paused) == 0 {
 		return
 	}
 
-	fmt.Fprintf(w, "\nNot applied, or only in part: %s\n", count(report.RefusedRows, "row"))
-	for _, refusal := range report.Refusals {
-		fmt.Fprintf(w, "  line %d: %s: %s\n",
-			refusal.Line, terminal.OneLine(refusal.Code), terminal.OneLine(refusal.Message))
+	fmt.Fprintf(w, "\nThese deadlines stay paused, for all streams: %s.\n", strings.Join(r.Paused, ", "))
+	for _, overdue := range r.Overdue {
+		fmt.Fprintf(w, "  %s is overdue since %s, first for %s\n",
+			overdue.Deadline, overdue.Since.Format(time.RFC3339), overdue.Stream)
 	}
 
-	if report.Changed > 0 {
+	if len(r.Overdue) > 0 {
+		fmt.Fprintln(w, "If more files follow, import them next, with --overdue keep. Give the last import --overdue "+
+			"fire, or repeat this one with it. That fires everything up to today.")
+	}
+}
+
+// placeOf names a line, and its file if there are several.
+func (r *report) placeOf(file string, line int64) string {
+	switch {
+	case line == 0:
+		return "after a deadline"
+	case len(r.Files) == 1:
+		return fmt.Sprintf("line %d", line)
+	default:
+		return fmt.Sprintf("line %d of %s", line, terminal.OneLine(file))
+	}
+}
+
+func (r *report) writeRefusals(w io.Writer) {
+	if r.RefusedRows == 0 {
+		return
+	}
+
+	fmt.Fprintf(w, "\nNot applied, or only in part: %s\n", count(r.RefusedRows, "row"))
+	for _, refusal := range r.Refusals {
+		fmt.Fprintf(w, "  %s: %s: %s\n",
+			r.placeOf(refusal.File, refusal.Line), terminal.OneLine(refusal.Code), terminal.OneLine(refusal.Message))
+	}
+
+	if r.Changed > 0 {
 		fmt.Fprintln(w, "An import cannot change a row; send a command that corrects it. If the file is the same, "+
 			"check that its flags are, too.")
 	}
 
-	if refusedPath == "" {
-		fmt.Fprintln(w, "To get all these rows as a file, repeat the import with --refused FILE.")
+	var paths []string
+	for _, file := range r.Files {
+		if file.refusedPath != "" {
+			paths = append(paths, file.refusedPath)
+		}
+	}
+
+	if len(paths) < len(r.Files) {
+		fmt.Fprintln(w, "To get all these rows as a file, repeat the import with --refused FILE after each file.")
 		return
 	}
 
-	fmt.Fprintf(w, "All these rows are in %s.\n", refusedPath)
+	fmt.Fprintf(w, "All these rows are in %s.\n", strings.Join(paths, ", "))
 }
 
-func writeDeadLetters(w io.Writer, report *load.Report) {
-	if report.DeadLetterCount == 0 {
+func (r *report) writeDeadLetters(w io.Writer) {
+	if r.DeadLetterCount == 0 {
 		return
 	}
 
-	fmt.Fprintf(w, "\nFailed in reactors: %s\n", count(report.DeadLetterCount, "step"))
-	for _, letter := range report.DeadLetters {
+	fmt.Fprintf(w, "\nFailed in reactors: %s\n", count(r.DeadLetterCount, "step"))
+	for _, letter := range r.DeadLetters {
 		failure := "it was not handled"
 		if letter.Command != "" {
 			code := terminal.OneLine(cmp.Or(letter.Code, "not by its handler"))
 			failure = fmt.Sprintf("%s to %s was refused (%s)", letter.Command, letter.To, code)
 		}
 
-		fmt.Fprintf(w, "  line %d: %s got %s of %s, but %s\n",
-			letter.Line, letter.Reactor, letter.Event, letter.Stream, failure)
+		fmt.Fprintf(w, "  %s: %s got %s of %s, but %s\n",
+			r.placeOf(letter.File, letter.Line), letter.Reactor, letter.Event, letter.Stream, failure)
 	}
 
 	fmt.Fprintln(w, "`cqrsflow jobs list` shows them with their errors, and `cqrsflow jobs retry` repeats them.")

@@ -3,10 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"time"
+
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -16,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/operator/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
@@ -25,8 +29,7 @@ import (
 type System struct {
 	Settings *config.Settings
 	Program  *program.Program
-	// Sender signs as the service program.CommandLine.
-	Sender producerserver.Sender
+	Senders  producerserver.Senders
 	// Client is for administrative requests. Kafka contains the options for further clients.
 	Client *kgo.Client
 	Kafka  []kgo.Opt
@@ -34,28 +37,22 @@ type System struct {
 }
 
 type options struct {
-	noWait bool
-	// refused may be nil.
-	refused *refusedFile
+	noWait  bool
+	refused refusedFiles
 }
 
 // Run imports the file, and writes the report to out. It returns whether all rows have taken effect.
 func (c *Checked) Run(ctx context.Context, system System, display *cmdline.Display, out io.Writer) (bool, error) {
-	report, err := c.run(ctx, system, display, options{})
+	author := jobs.Author{Claimed: cmp.Or(system.Settings.Operator.By, cmdline.LocalUser())}
+	report, err := c.run(jobs.WithAuthor(ctx, author), system, display, options{})
 	if ctx.Err() == nil {
-		writeReading(out, c.file.Reading())
-		fmt.Fprint(out, "import: ")
-		writeReport(out, &report, "")
+		report.write(out, "import: ")
 	}
 
 	return report.IsComplete(), err
 }
 
-func (c *Checked) run(
-	ctx context.Context, system System, display *cmdline.Display, opts options,
-) (load.Report, error) {
-	c.preview().writeOutward(display)
-
+func (c *Checked) run(ctx context.Context, system System, display *cmdline.Display, opts options) (*report, error) {
 	shown := &observer{
 		display: display,
 		bar:     display.Bar("import", int64(c.plan.Rows)),
@@ -65,7 +62,10 @@ func (c *Checked) run(
 	}
 	defer shown.bar.Abandon()
 
-	report, err := load.Run(ctx, load.Config{
+	loadOptions := c.common.loadOptions()
+	loadOptions.NoWait = opts.noWait
+	sender := system.Senders.ForService(program.CommandLine)
+	result, err := load.Run(ctx, load.Config{
 		System: consumerinfo.System{
 			Prefix: system.Settings.General.Prefix,
 			Logs:   system.Program.ByName(),
@@ -76,20 +76,22 @@ func (c *Checked) run(
 		},
 		Plan:       c.plan,
 		Reach:      c.reach,
-		Sender:     system.Sender,
-		IsSigned:   system.Sender.Signs(),
+		Sender:     sender,
+		IsSigned:   sender.Signs(),
 		ReadModels: readModelsOf(system),
 		Observer:   shown,
-		NoWait:     opts.noWait,
+		Options:    loadOptions,
+
+		Deadlines:      c.deadlines,
+		DeadlineSender: system.Senders.ForService(consumerserver.ReactorService),
 	})
-	if err != nil {
+	if _, isNotStarted := errors.AsType[*load.NotStartedError](err); isNotStarted {
+		err = fmt.Errorf("nothing was sent: %w", err)
+	} else if err != nil {
 		err = fmt.Errorf("the import has stopped: %w\nRepeat it to continue; no row takes effect twice", err)
 	}
-	if opts.refused != nil {
-		err = cmp.Or(opts.refused.finish(), err)
-	}
 
-	return report, err
+	return &report{Files: c.readings(), Held: c.heldDeadlines(), Report: result}, cmp.Or(opts.refused.finish(), err)
 }
 
 func readModelsOf(system System) (models []load.ReadModel) {
@@ -120,7 +122,7 @@ const lineInterval = 10 * time.Second
 type observer struct {
 	display     *cmdline.Display
 	bar         *cmdline.Bar
-	refused     *refusedFile
+	refused     refusedFiles
 	done, total int64
 	printed     time.Time
 }
@@ -137,7 +139,7 @@ func (o *observer) Decided(entry *plan.Entry, reason string) error {
 		fmt.Fprintf(o.display, "%s of %s rows\n", cmdline.Count(o.done), cmdline.Count(o.total))
 	}
 
-	if reason == "" || o.refused == nil {
+	if reason == "" {
 		return nil
 	}
 

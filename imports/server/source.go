@@ -1,5 +1,3 @@
-// Package server contains the subcommand `import`, and runs the import of `dev --import`. Applications must not import
-// it.
 package server
 
 import (
@@ -7,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,18 +17,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
 // Source says which file is imported, and how it is read.
 type Source struct {
 	Name string `arg:"" help:"One of the program's imports, or a command as AGGREGATE/COMMAND, such as product/register. The columns then become the command's fields."`
-	File string `arg:"" help:"CSV or JSON Lines file, which may be gzipped, or - for standard input." type:"path"`
-
-	Tenant      string `help:"Tenant of all rows, if the aggregate types have tenants."`
-	Independent bool   `help:"Do not wait for reactors between rows. The commands of one stream keep their order."`
+	File string `arg:"" help:"CSV or JSON Lines file, which may be gzipped, an .xlsx file, or - for standard input." type:"path"`
 
 	Stream string            `placeholder:"COLUMN" help:"For AGGREGATE/COMMAND: the column with the key of the stream."`
 	Key    []string          `placeholder:"COLUMN" help:"Columns that identify a row, also in later files. Required with --stream."`
@@ -39,6 +35,9 @@ type Source struct {
 	Only   []string          `placeholder:"COLUMN" help:"Fill fields only from these columns, and from those that other flags name."`
 	IDs    string            `name:"ids" placeholder:"text|numbers" enum:"text,numbers," default:"" help:"Whether 10.248 or 10248.0 in a column of --stream or --key is the ID 10248, or stays as it is."`
 
+	RenamedFrom string `placeholder:"TYPE" help:"For AGGREGATE/COMMAND: the full name that the command had when rows were first imported."`
+
+	Sheet  string            `placeholder:"NAME" help:"Sheet of a workbook that has several."`
 	Skip   int               `placeholder:"LINES" help:"Number of lines before the table."`
 	Header []string          `placeholder:"NAME" help:"Names for the columns of a file without a header. With --skip, they replace its header."`
 	Set    map[string]string `placeholder:"COLUMN=VALUE" mapsep:"none" help:"Add a column that has the same value in all rows, for a field or for --stream. Can be repeated."`
@@ -47,42 +46,15 @@ type Source struct {
 	Decimal    string   `placeholder:"point|comma" enum:"point,comma," default:"" help:"Decimal separator, if the file does not show it."`
 	DateOrder  string   `placeholder:"dmy|mdy|ymd" enum:"dmy,mdy,ymd," default:"" help:"Order of day, month and year, if the file does not show it."`
 	DateLayout string   `placeholder:"LAYOUT" help:"Spelling of dates, such as YYMMDD or D/M/YYYY. A time of day may follow the date."`
-	TimeZone   string   `placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
 	Null       []string `placeholder:"TEXT" help:"Cells of a CSV file that count as empty, such as NULL or NA."`
 	AsIs       bool     `name:"as-is" help:"Accept rows that look like totals, and values that look like errors, placeholders or rounded numbers."`
+
+	Refused string `type:"path" placeholder:"FILE" help:"Write the rows that were not applied to a file, with the reasons. It can be corrected and imported."`
 }
 
-// Checked is a file without errors. It must be closed.
-type Checked struct {
-	name  string
-	file  *table.File
-	plan  *plan.Plan
-	reach plan.Reach
-}
-
-// Close frees the temporary files.
-func (c *Checked) Close() {
-	c.plan.Close()
-	_ = c.file.Close() // nothing in it is needed
-}
-
-// CheckWithFirstImport is Source.Check for the program's first import, without flags.
-func CheckWithFirstImport(
-	env *cmdline.Env, path string, settings *config.Settings, display *cmdline.Display,
-) (*Checked, error) {
-	if len(env.Program.Imports) == 0 {
-		return nil, cmdline.UsageErrorf("this program has no imports.Part; start dev without --import, " +
-			"and then run `cqrsflow import AGGREGATE/COMMAND FILE`")
-	}
-
-	source := Source{Name: env.Program.Imports[0].Name, File: path}
-	return source.Check(env, settings, display)
-}
-
-// Check reads the whole file, and checks its commands. It needs no server.
-func (s *Source) Check(env *cmdline.Env, settings *config.Settings, display *cmdline.Display) (*Checked, error) {
-	cfg := plan.Config{Tenant: s.Tenant, EventBytes: int(settings.Processor.EventBytes)}
-	options, err := s.options()
+// addTo checks the file, and adds its commands to a plan. It returns the file's content, which must be closed.
+func (s *Source) addTo(p *plan.Plan, env *cmdline.Env, common Common, cfg plan.Config) (*table.File, error) {
+	options, err := s.options(common.TimeZone)
 	if err != nil {
 		return nil, err
 	}
@@ -92,50 +64,59 @@ func (s *Source) Check(env *cmdline.Env, settings *config.Settings, display *cmd
 		return nil, err
 	}
 
-	cfg.Spec.Independent = cfg.Spec.Independent || s.Independent
+	cfg.Path = s.File
+	cfg.Flags = s.identifyingFlags(columns, options.Zone)
+	cfg.Spec.Independent = cfg.Spec.Independent || common.Independent
 	options.Columns = cfg.Spec.Columns
-	input := env.Stdin
-	if s.File != "-" {
-		opened, err := os.Open(s.File)
-		if err != nil {
-			return nil, err
-		}
-		defer opened.Close()
-		input = opened
-	}
-
-	file, err := table.Open(input, options)
+	file, err := s.open(env, options)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.File, err)
+		return nil, err
 	}
 
-	bar := display.Bar("check", 0)
-	defer bar.Abandon()
-	cfg.OnRows = bar.Add
-
-	var planned *plan.Plan
 	if columns != nil {
 		err = columns.Configure(&cfg, file.Columns())
 	}
 	if err == nil {
-		planned, err = plan.New(env.Ctx, file, cfg)
+		err = p.Add(env.Ctx, file, cfg)
 	}
 	if err != nil {
 		_ = file.Close() // nothing in it is needed
 		return nil, fmt.Errorf("%s: %w", s.File, err)
 	}
 
-	bar.Done()
-	reach := planned.Reach(env.Program.ByName(), env.Program.Effects())
-	return &Checked{name: cfg.Spec.Name, file: file, plan: planned, reach: reach}, nil
+	return file, nil
+}
+
+func (s *Source) open(env *cmdline.Env, options table.Options) (file *table.File, err error) {
+	workbooks := program.Items[table.SheetWriter](env.Program)
+	switch isWorkbook := strings.EqualFold(filepath.Ext(s.File), ".xlsx"); {
+	case isWorkbook && len(workbooks) == 0:
+		return nil, cmdline.UsageErrorf("%s: save the sheet as CSV, or add xlsx.Part() of the package imports/xlsx to "+
+			"the program", s.File)
+	case isWorkbook:
+		file, err = table.OpenSheet(workbooks[0], s.File, s.Sheet, options)
+	case s.Sheet != "":
+		return nil, cmdline.UsageErrorf("--sheet is for .xlsx files, and %s is none", s.File)
+	case s.File == "-":
+		file, err = table.Open(env.Stdin, options)
+	default:
+		input, openErr := os.Open(s.File)
+		if openErr != nil {
+			return nil, openErr
+		}
+		defer input.Close()
+		file, err = table.Open(input, options)
+	}
+
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.File, err)
+	}
+
+	return file, nil
 }
 
 // choose sets the Spec and the Types. For an import without code, it returns the columns that complete the Spec.
 func (s *Source) choose(env *cmdline.Env, cfg *plan.Config, zone *time.Location) (*plan.Columns, error) {
-	if s.Tenant != "" && !env.Program.Tenants {
-		return nil, cmdline.UsageErrorf("--tenant: this program has no tenants")
-	}
-
 	aggregateName, commandName, isCommand := strings.Cut(s.Name, "/")
 	if !isCommand {
 		cfg.Types = env.Program.Open()
@@ -177,7 +158,10 @@ func (s *Source) choose(env *cmdline.Env, cfg *plan.Config, zone *time.Location)
 	}
 
 	cfg.Types = []*aggregates.Type{aggregate}
-	cfg.Spec = imports.Spec{Name: aggregate.Name + "/" + command.Type, Columns: columns.Required()}
+	cfg.Command = command.Type
+	cfg.IsRenamed = s.RenamedFrom != ""
+	name := aggregate.Name + "/" + cmp.Or(s.RenamedFrom, command.Type)
+	cfg.Spec = imports.Spec{Name: name, Columns: columns.Required()}
 	return columns, nil
 }
 
@@ -192,16 +176,16 @@ func (s *Source) findSpec(all []imports.Spec, found *imports.Spec) error {
 		return cmdline.UsageErrorf("there is no import %q; write %s", s.Name, strings.Join(choices, ", or "))
 	}
 
-	if s.Stream+s.Time+s.IDs != "" || len(s.Key)+len(s.Column)+len(s.Only)+len(s.Ignore) > 0 {
+	if s.Stream+s.Time+s.IDs+s.RenamedFrom != "" || len(s.Key)+len(s.Column)+len(s.Only)+len(s.Ignore) > 0 {
 		return cmdline.UsageErrorf("the import %s chooses its columns itself; --stream, --key, --time, --column, "+
-			"--only, --ignore and --ids are for AGGREGATE/COMMAND", s.Name)
+			"--only, --ignore, --ids and --renamed-from are for AGGREGATE/COMMAND", s.Name)
 	}
 
 	*found = all[i]
 	return nil
 }
 
-func (s *Source) options() (options table.Options, err error) {
+func (s *Source) options(zone string) (options table.Options, err error) {
 	options = table.Options{
 		Skip:       s.Skip,
 		Header:     s.Header,
@@ -212,8 +196,8 @@ func (s *Source) options() (options table.Options, err error) {
 		Null:       s.Null,
 		AsIs:       s.AsIs,
 	}
-	if s.TimeZone != "" { // Without a zone, a file of refused rows keeps the one that it was read with.
-		if options.Zone, err = time.LoadLocation(s.TimeZone); err != nil {
+	if zone != "" { // Without a zone, a file of refused rows keeps the one that it was read with.
+		if options.Zone, err = time.LoadLocation(zone); err != nil {
 			return options, cmdline.UsageErrorf("--time-zone: %w; write a name such as Europe/Berlin", err)
 		}
 	}

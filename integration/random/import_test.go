@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
@@ -50,7 +51,8 @@ func (r *run) importBill(ref string, to stream, lifetime time.Duration) bool {
 
 	d := r.deployed()
 	process := harness.StartProgram(r.t, r.executable(d), "import", r.commandSettings(d),
-		"import", "account/adjust", file, "--stream", "account", "--key", "ref", "--tenant", to.tenant, "--no-wait")
+		"import", "account/adjust", file, "--stream", "account", "--key", "ref", "--tenant", to.tenant, "--no-wait",
+		"--notify", strings.Join(movable, ","), "--deadlines", "hold", "--overdue", "fire")
 
 	ctx, cancel := context.WithTimeout(r.ctx, lifetime)
 	defer cancel()

@@ -28,11 +28,11 @@ type CommandLineConfig struct {
 	Logger *slog.Logger
 }
 
-// AsCommandLine calls use with a sender that prepares commands, and signs them as the service program.CommandLine.
+// AsCommandLine calls use with the senders of a process without roles, which prepare and sign commands.
 //
 // The functions of cqrsflow.Prepare get an App that runs no roles. It connects to PostgreSQL at its first query. It
 // enforces no policies, because the operator has the credentials of the database anyway.
-func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producerserver.Sender) error) error {
+func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producerserver.Senders) error) error {
 	a := newApp(cfg.Program, cfg.Settings, Options{Logger: cfg.Logger})
 	group := lifecycle.New(lifecycle.Config{Logger: slog.New(slog.DiscardHandler)})
 	host := &process.Host{Settings: cfg.Settings, Log: cfg.Logger, Group: group}
@@ -60,7 +60,7 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producer
 		customPool: lazyCustomPool(host),
 	})
 
-	useErr := use(senders.ForService(program.CommandLine))
+	useErr := use(senders)
 	return cmp.Or(useErr, stopNow(group))
 }
 

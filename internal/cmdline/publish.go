@@ -149,7 +149,9 @@ func (c *Publish) Run(env *Env) error {
 		logs = env.Program.Names() // The awaited event may come from any aggregate.
 	}
 
-	return WithPublisher(env, settings, logs, func(publisher producerserver.Sender) error {
+	return WithPublisher(env, settings, logs, func(senders producerserver.Senders) error {
+		publisher := senders.ForService(program.CommandLine)
+
 		// The events name only the principal of the command line. The record leaves the stream out, because a backup
 		// that excludes the stream keeps all such records.
 		if err := Record(env.Ctx, settings, "publish", cmd.Type+" with the ID "+cmd.ID); err != nil {

@@ -13,7 +13,7 @@ import (
 
 // WithPublisher connects a publisher that prepares and signs commands, calls use with it, and closes the publisher.
 func WithPublisher(
-	env *Env, settings *config.Settings, aggregates []string, use func(producerserver.Sender) error,
+	env *Env, settings *config.Settings, aggregates []string, use func(producerserver.Senders) error,
 ) error {
 	opts, err := settings.Kafka.Options()
 	if err != nil {

@@ -134,4 +134,6 @@ type Pause struct {
 	Reason    string    `json:"reason,omitempty"`
 	Loss      string    `json:"loss,omitempty" doc:"The loss after which a resume needs a confirmation."`
 	Automatic bool      `json:"automatic,omitempty" doc:"True if only the loss has paused the consumer, and no operator."`
+	ByImport  bool      `json:"byImport,omitempty" doc:"True if an import has paused the deadline. The import resumes it when nothing is overdue."`
+	Tenant    string    `json:"tenant,omitempty" doc:"The tenant of that import."`
 }

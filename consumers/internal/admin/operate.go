@@ -98,7 +98,7 @@ func (a *Admin) listForStream(
 }
 
 // Pause records that a consumer must not run. All processes stop the consumer soon afterwards. It needs only Kafka.
-// A consumer that an operator has paused already keeps its pause.
+// A consumer that an operator has paused already keeps its pause. That of an import becomes the operator's.
 func (a *Admin) Pause(ctx context.Context, request operator.PauseRequest) (operator.Changed, error) {
 	result := operator.Changed{Consumer: request.Consumer}
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
@@ -121,7 +121,8 @@ func (a *Admin) Pause(ctx context.Context, request operator.PauseRequest) (opera
 	// After an interrupted resume or a restore, a pause can be recorded as ended. It permits no drops, so it is
 	// renewed.
 	ledger, err := a.ledger(ctx)
-	if err != nil || (isPaused && !pause.Automatic && !ledger.IsResumed(request.Consumer, pause.Since)) {
+	isOperators := isPaused && !pause.Automatic && !pause.ByImport
+	if err != nil || (isOperators && !ledger.IsResumed(request.Consumer, pause.Since)) {
 		return result, err
 	}
 

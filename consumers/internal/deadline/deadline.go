@@ -53,6 +53,8 @@ type Scheduler struct {
 	}
 	// Do signs a command, publishes it, and waits for its outcome.
 	Do func(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
+	// CheckPause returns an error unless the deadline is known not to be paused at the time of the call.
+	CheckPause func(context.Context) error
 	// Now returns the time up to which deadlines are due. Sweep does not need it.
 	Now    func(context.Context) (time.Time, error)
 	Logger *slog.Logger
@@ -166,7 +168,12 @@ func (s *Scheduler) Sweep(ctx context.Context, now time.Time) error {
 	var firstErr error
 	var stuck []string
 	for {
+		// The pause is checked after the rows are read. So an import need not wait for any process to notice its pause:
+		// whoever sees one of its rows also sees the pause.
 		page, err := s.States.Due(ctx, s.Deadline.Field, now, cursor, pageSize)
+		if err == nil && len(page.Items) > 0 {
+			err = s.CheckPause(ctx)
+		}
 		if err != nil {
 			return err
 		}

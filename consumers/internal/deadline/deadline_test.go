@@ -77,9 +77,10 @@ func keeper(t *testing.T, w *world) *Scheduler {
 		Deadline: Deadline{
 			Type: l.Type, Path: l.Deadlines[0].Name, Command: &orderv1.CancelOrder{}, List: l, Field: l.Deadlines[0],
 		},
-		States: w,
-		Do:     w.Do,
-		Logger: slog.New(slog.DiscardHandler),
+		States:     w,
+		Do:         w.Do,
+		CheckPause: func(context.Context) error { return nil },
+		Logger:     slog.New(slog.DiscardHandler),
 	}
 }
 
@@ -169,5 +170,25 @@ func TestSweepAfterAFailure(t *testing.T) {
 		Version:   1,
 	}, 0); ids[0] != first {
 		t.Errorf("the command without an outcome is sent again as %s, not %s", ids[0], first)
+	}
+}
+
+// An import pauses a deadline, and then at once sends rows that are overdue.
+func TestASweepSendsNothingForRowsThatFollowAPause(t *testing.T) {
+	w := &world{rows: []readstore.DueStream{{ID: "o-1", Version: 1}}}
+	k := keeper(t, w)
+	k.CheckPause = func(context.Context) error {
+		if w.asked.IsZero() {
+			return nil // The pause begins just before the rows are read.
+		}
+
+		return event.ErrUnavailable
+	}
+
+	if err := k.Sweep(t.Context(), now); !errors.Is(err, event.ErrUnavailable) {
+		t.Errorf("the sweep returns %v, want the error of the pause", err)
+	}
+	if len(w.sent) > 0 {
+		t.Errorf("a paused deadline has sent %v", w.sent)
 	}
 }

@@ -40,8 +40,9 @@ func (r *run) processor() consumer {
 }
 
 var (
-	errPaused     = errors.New("is paused")
-	errNotRunning = errors.New("is not running")
+	errPaused       = errors.New("is paused")
+	errNotRunning   = errors.New("is not running")
+	errPauseChanged = errors.New("has been resumed or paused by somebody else")
 )
 
 // check returns an error if a consumer cannot make progress.
@@ -82,7 +83,7 @@ func (o *outage) observe(err error) error {
 		o.since = time.Now()
 	}
 
-	if err != nil && (errors.Is(err, errPaused) || time.Since(o.since) >= patience) {
+	if err != nil && (errors.Is(err, errPaused) || errors.Is(err, errPauseChanged) || time.Since(o.since) >= patience) {
 		return err
 	}
 
@@ -118,15 +119,16 @@ func (r *run) await(ctx context.Context, c consumer, isDone func() (bool, error)
 	}
 }
 
-// watch returns an error if a consumer cannot make progress before isFinished is closed.
-func (r *run) watch(ctx context.Context, c consumer, isFinished <-chan struct{}) error {
+// watch returns an error if, before isFinished is closed, the processor cannot make progress or a pause changes.
+func (r *run) watch(ctx context.Context, isFinished <-chan struct{}) error {
 	var failure outage
 	for {
 		select {
 		case <-isFinished:
 			return nil
 		case <-time.After(checkInterval):
-			if err := failure.observe(r.check(ctx, c)); err != nil {
+			problem := cmp.Or(r.pauses.check(ctx, r.states), r.check(ctx, r.processor()))
+			if err := failure.observe(problem); err != nil {
 				return err
 			}
 		}

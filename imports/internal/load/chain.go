@@ -201,7 +201,7 @@ func (c *chain) visit(p partition, rec *kgo.Record) {
 	if c.hasCommands(p) {
 		command, _, err := record.ParseCommand(rec, log, c.run.Logs[log].Members != nil, &c.names)
 		origin := command.ID
-		if command.Cause.Reactor != "" { // A subscriber's commands have the correlation ID, too.
+		if command.Cause.Reactor != "" || command.Deadline != "" { // A subscriber's commands have that ID, too.
 			origin = command.CorrelationID
 		}
 
@@ -237,7 +237,7 @@ func (c *chain) require(worker consumer, p partition, offset int64) {
 
 // rowOf returns the ID of the row to which a command ID or a correlation ID belongs, if it is one of this import.
 func (r *run) rowOf(tenant, id string) (row string, isOwn bool) {
-	row, isOwn = r.Plan.IDs.RowOf(id)
+	row, isOwn = r.Plan.RowOf(id)
 	return row, isOwn && (tenant == "" || tenant == r.Plan.Tenant)
 }
 

@@ -11,9 +11,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 )
 
-// DeadLetter is a step of a saga that follows from a row, and has failed.
+// DeadLetter is a step of a saga that follows from a row or a deadline, and has failed.
 type DeadLetter struct {
-	Line    int64  `json:"line"`
+	// File and Line are empty for a deadline.
+	File    string `json:"file,omitempty"`
+	Line    int64  `json:"line,omitempty"`
 	Reactor string `json:"reactor"`
 	// Event is the type of the event that the reactor has handled, and Stream is its stream.
 	Event  string `json:"event"`
@@ -49,15 +51,24 @@ func (r *run) findDeadLetters(ctx context.Context) error {
 		}
 
 		for _, letter := range byRow[entry.ID] {
+			letter.File = entry.File().Path
 			letter.Line = entry.Line()
-			r.report.DeadLetterCount++
-			if len(r.report.DeadLetters) < MaxExamples {
-				r.report.DeadLetters = append(r.report.DeadLetters, letter)
-			}
+			r.report.addDeadLetter(letter)
 		}
 	}
 
+	for _, letter := range byRow[r.Plan.DeadlineRow()] {
+		r.report.addDeadLetter(letter)
+	}
+
 	return nil
+}
+
+func (r *Report) addDeadLetter(letter DeadLetter) {
+	r.DeadLetterCount++
+	if len(r.DeadLetters) < MaxExamples {
+		r.DeadLetters = append(r.DeadLetters, letter)
+	}
 }
 
 // addDeadLetters adds the unfinished work of a reactor to the rows that have caused it.

@@ -1,17 +1,18 @@
-// Package load sends the commands of a checked file to a running system.
+// Package load sends the commands of checked files to a running system.
 //
 // [Run] takes these steps:
 //
-//  1. It waits for what an interrupted run of the import has left, and then finds the rows that have taken effect in
-//     the history (history.go).
-//  2. It sends the commands in the order of the file (send.go). After a command that has woken a reactor, it waits for
-//     the chain of reactions (chain.go), unless the rows are independent.
-//  3. It waits for the remaining reactions, finds their dead letters (deadletters.go), and waits for the read models
-//     (readmodels.go).
+//  1. It waits for what an interrupted run of the import has left, and finds the rows that have taken effect in the
+//     history (history.go). It refuses rows that it might not recognize (identity.go, zeros.go), and pauses the
+//     deadlines that the rows can set (pause.go).
+//  2. It sends the commands (send.go). Where their order matters (order.go), it waits for the chains of reactions
+//     (chain.go), and fires the deadlines that are due on the clock of the files (deadlines.go).
+//  3. It waits for the remaining reactions, and resumes the deadlines unless they are overdue.
+//  4. It finds the dead letters (deadletters.go), and waits for the read models (readmodels.go).
 //
-// It stores nothing, so it can be killed and repeated at any time. Permanent IDs keep a command from taking effect
+// It stores no progress, so it can be killed and repeated at any time. Permanent IDs keep a command from taking effect
 // twice in one stream. The history shows whether a row has taken effect in another stream, or with another command
-// (earlier.go).
+// (earlier.go). The pauses outlast the process, and the lists show which deadlines have not fired yet.
 //
 // # How it knows that a chain has ended
 //

@@ -17,6 +17,16 @@ type effect struct {
 	Stream        event.StreamID
 }
 
+func (e effects) includes(stream event.StreamID) bool {
+	for done := range e {
+		if done.Stream == stream {
+			return true
+		}
+	}
+
+	return false
+}
+
 // rowEffects is an element of the result of findEarlier.
 type rowEffects struct {
 	Row     string
@@ -55,6 +65,8 @@ func (r *run) divide(entry *sentEntry, earlier effects) (repeated, fresh []int) 
 	for i, command := range entry.Commands {
 		wasSigned, isRepeated := earlier[effect{command.ID, r.Plan.Targets[command.Type].Name, command.Stream}]
 		switch {
+		case !isRepeated && earlier.includes(command.Stream) && entry.File().IsRenamed: // It has had another type.
+			uncompared = append(uncompared, i)
 		case !isRepeated:
 			fresh = append(fresh, i)
 		case wasSigned == r.IsSigned:

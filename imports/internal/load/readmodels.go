@@ -45,6 +45,48 @@ func (r *run) awaitReadModels(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// currentModel is a read model that has all events from before some time.
+type currentModel struct {
+	*run
+	model ReadModel
+	// ends are those of the events topics at that time. At the offsets in reached, the model has had all before them.
+	ends    []event.Position
+	reached readstore.EventOffsets
+}
+
+// awaitCurrent waits until a read model has all events so far.
+func (r *run) awaitCurrent(ctx context.Context, model ReadModel) (current *currentModel, err error) {
+	current = &currentModel{run: r, model: model}
+	if current.ends, err = r.eventEnds(ctx, model.Logs); err != nil {
+		return nil, err
+	}
+
+	current.reached, err = r.awaitReadModel(ctx, model, current.ends)
+	return current, err
+}
+
+// query calls read, which queries the model. A crash or a failover of PostgreSQL can set the model back, so query
+// repeats the call unless the model is still complete afterwards.
+func (m *currentModel) query(ctx context.Context, read func() error) error {
+	for {
+		var offsets readstore.EventOffsets
+		err := retry(ctx, func() (err error) {
+			if err = read(); err == nil {
+				offsets, err = readstore.ReadEventOffsets(ctx, *m.Pool, m.model.Name)
+			}
+
+			return err
+		})
+		if err != nil || offsets.Covers(m.reached) {
+			return err
+		}
+
+		if m.reached, err = m.awaitReadModel(ctx, m.model, m.ends); err != nil {
+			return err
+		}
+	}
+}
+
 // eventEnds returns the current ends of the logs' events topics.
 func (r *run) eventEnds(ctx context.Context, logs []string) (ends []event.Position, err error) {
 	logOf := map[string]string{}

@@ -2,6 +2,7 @@ package load
 
 import (
 	"slices"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
@@ -35,10 +36,27 @@ type Report struct {
 	DeadLetters     []DeadLetter `json:"deadLetters"`
 	// Behind says why read models have not reached the import's events.
 	Behind []string `json:"behind"`
+
+	// Fired counts the commands of each deadline that this run has sent.
+	Fired map[string]int `json:"fired"`
+	// Overdue contains the deadlines that are overdue after the last row. NeedsDecision is true if the user has not
+	// asked to keep them.
+	Overdue       []Overdue `json:"overdue"`
+	NeedsDecision bool      `json:"needsDecision"`
+	// Paused names the deadlines that stay paused.
+	Paused []string `json:"paused"`
+}
+
+// Overdue is a deadline, with its earliest due time and the stream that has it.
+type Overdue struct {
+	Deadline string    `json:"deadline"`
+	Since    time.Time `json:"since"`
+	Stream   string    `json:"stream"`
 }
 
 // Refusal says why a row was not applied.
 type Refusal struct {
+	File    string `json:"file"`
 	Line    int64  `json:"line"`
 	Code    string `json:"code"`
 	Message string `json:"message"`
@@ -51,12 +69,13 @@ func newReport(p *plan.Plan) Report {
 	return Report{
 		Rows: p.Rows, Commands: p.Commands, Failed: p.Commands,
 		Refused: map[string]int{}, Refusals: []Refusal{}, DeadLetters: []DeadLetter{}, Behind: []string{},
+		Fired: map[string]int{}, Overdue: []Overdue{}, Paused: []string{},
 	}
 }
 
 // IsComplete reports whether all rows have taken effect, with all that follows from them.
 func (r *Report) IsComplete() bool {
-	return r.Failed+r.RefusedRows+r.DeadLetterCount+len(r.Behind) == 0
+	return r.Failed+r.RefusedRows+r.DeadLetterCount+len(r.Behind) == 0 && !r.NeedsDecision
 }
 
 // result is what the import keeps of an outcome.
@@ -64,7 +83,6 @@ type result struct {
 	kind resultKind
 	// code and message explain a refusal.
 	code, message string
-	beginsChain   bool
 }
 
 type resultKind int
@@ -97,7 +115,7 @@ func (r result) hasChanged() bool { return r.kind == changed }
 
 // add counts an entry, and returns why it was not applied, or "".
 func (r *Report) add(entry *sentEntry) (reason string) {
-	refusal := Refusal{Line: entry.Line()}
+	refusal := Refusal{File: entry.File().Path, Line: entry.Line()}
 	if entry.hasChanged || slices.ContainsFunc(entry.results, result.hasChanged) {
 		refusal.Code = CodeChanged
 		refusal.Message = "a row with this key has been imported with other content, so the change was not applied"

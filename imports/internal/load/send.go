@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/internal/base/bounded"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
@@ -35,7 +37,9 @@ func (e *sentEntry) weight() int64 { return min(e.Size(), maxOpenBytes) }
 // sending is the state of one call of sendAll.
 type sending struct {
 	*run
-	reactions *chain
+	order order
+	// latest is the latest effective time of the rows so far.
+	latest time.Time
 	// stop ends the import, and with it the wait for all outcomes.
 	stop context.CancelCauseFunc
 	// open counts the commands without an outcome.
@@ -47,21 +51,25 @@ type sending struct {
 
 // sendAll sends all commands, and counts their outcomes. It stops at the first command that gets none, because later
 // commands may depend on it.
-func (r *run) sendAll(ctx context.Context, reactions *chain, earlier *spill.File) error {
+func (r *run) sendAll(ctx context.Context, between *clock, earlier *spill.File) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	s := &sending{
-		run:       r,
-		reactions: reactions,
-		stop:      stop,
-		memory:    semaphore.NewWeighted(maxOpenBytes),
-		sent:      make(chan *sentEntry, maxOpenEntries),
+		run:    r,
+		stop:   stop,
+		memory: semaphore.NewWeighted(maxOpenBytes),
+		sent:   make(chan *sentEntry, maxOpenEntries),
 	}
+	s.order = order{clock: between, sameTimeIndependent: r.SameTimeIndependent, awaitOutcomes: s.open.Wait}
 
 	var counting sync.WaitGroup
 	counting.Go(s.count)
 	send := func(entry *plan.Entry, found effects) error { return s.sendEntry(ctx, entry, found) }
-	if err := r.withEarlier(earlier, send); err != nil {
+	err := r.withEarlier(earlier, send)
+	if err == nil {
+		err = s.order.finish(ctx, s.latest)
+	}
+	if err != nil {
 		stop(err)
 	}
 
@@ -88,6 +96,10 @@ func (s *sending) sendEntry(ctx context.Context, planned *plan.Entry, earlier ef
 	}
 	defer func() { s.sent <- entry }()
 
+	if count := len(entry.Commands); count > 0 {
+		s.latest = entry.Commands[count-1].Time
+	}
+
 	repeated, fresh := s.divide(entry, earlier)
 	for _, i := range repeated {
 		if err := s.send(ctx, entry, i); err != nil {
@@ -105,7 +117,10 @@ func (s *sending) sendEntry(ctx context.Context, planned *plan.Entry, earlier ef
 	}
 
 	for _, i := range fresh {
-		if err := s.sendInOrder(ctx, entry, i); err != nil {
+		if err := s.order.awaitTurn(ctx, s.stepOf(entry, i)); err != nil {
+			return err
+		}
+		if err := s.send(ctx, entry, i); err != nil {
 			return err
 		}
 	}
@@ -113,23 +128,20 @@ func (s *sending) sendEntry(ctx context.Context, planned *plan.Entry, earlier ef
 	return nil
 }
 
-// sendInOrder sends a command. If it can cause reactions, they follow all earlier commands and precede all later ones.
-func (s *sending) sendInOrder(ctx context.Context, entry *sentEntry, i int) error {
-	if !s.reactions.reads(s.Plan.Targets[entry.Commands[i].Type].Log()) {
-		return s.send(ctx, entry, i)
+func (s *sending) stepOf(entry *sentEntry, i int) step {
+	command := &entry.Commands[i]
+	log := s.Plan.Targets[command.Type].Log()
+	result := step{
+		file: entry.File(), time: command.Time, isFirstOfRow: i == 0, mayReact: s.order.clock.reactions.reads(log),
+	}
+	if s.order.clock.watches(log) {
+		result.timed = s.Plan.Address(command)
+		if s.Logs[log].Members != nil {
+			result.timed = event.Address{Boundary: log}
+		}
 	}
 
-	s.open.Wait()
-	if err := s.send(ctx, entry, i); err != nil {
-		return err
-	}
-
-	entry.open.Wait()
-	if !entry.results[i].beginsChain {
-		return nil
-	}
-
-	return s.reactions.settle(ctx)
+	return result
 }
 
 // send publishes a command of an entry, without waiting for its outcome.
@@ -146,12 +158,12 @@ func (s *sending) send(ctx context.Context, entry *sentEntry, i int) error {
 			err = outcome.MismatchError()
 		}
 		if err != nil {
-			s.stop(fmt.Errorf("line %d: %w", entry.Line(), err))
+			s.stop(fmt.Errorf("%s: %w", entry.Place(), err))
 			return
 		}
 
 		entry.results[i] = resultOf(&outcome)
-		entry.results[i].beginsChain = s.reactions.beginsWith(&outcome)
+		s.order.observe(&outcome)
 	}
 
 	s.open.Add(1)

@@ -7,6 +7,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 
 	"golang.org/x/text/unicode/norm"
@@ -22,12 +23,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
-// Config contains the arguments of New.
+// Config contains the arguments of Plan.Add.
 type Config struct {
+	Source
 	Spec imports.Spec
 	// Types are the aggregate types that the commands may go to.
-	Types  []*aggregates.Type
-	Tenant string
+	Types []*aggregates.Type
 	// EventBytes is the setting processor.event_bytes.
 	EventBytes int
 	// ColumnOf returns the column that has filled a field of the command, or "". Optional.
@@ -64,33 +65,44 @@ func (e *FileError) Error() string {
 
 func (e *FileError) Unwrap() error { return event.ErrMalformed }
 
-// New converts and checks all rows of a file. If rows are wrong, the error is a *FileError.
-func New(ctx context.Context, file *table.File, cfg Config) (*Plan, error) {
+// Add converts and checks all rows of a file. If rows are wrong, the error is a *FileError.
+func (p *Plan) Add(ctx context.Context, file *table.File, cfg Config) error {
 	entries, err := spill.NewFile("cqrsflow-import-*")
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	c := &checker{Config: cfg, plan: &Plan{
-		IDs:         IDsOf(cfg.Spec.Name),
-		Tenant:      cfg.Tenant,
-		Independent: cfg.Spec.Independent,
-		ByType:      map[string]int{},
-		Targets:     map[string]*aggregates.Type{},
-		entries:     entries,
-	}}
+	added := &File{
+		Source:       cfg.Source,
+		Totals:       newTotals(),
+		Name:         cfg.Spec.Name,
+		IDs:          IDsOf(cfg.Spec.Name),
+		Independent:  cfg.Spec.Independent,
+		StreamDigits: map[string]*Digits{},
+		entries:      entries,
+	}
+	c := &checker{Config: cfg, tenant: p.Tenant, file: added}
 	if err := c.checkFile(ctx, file); err != nil {
-		c.plan.Close()
-		return nil, err
+		entries.Discard()
+		return err
 	}
 
-	return c.plan, nil
+	p.Files = append(p.Files, added)
+	p.Rows += added.Rows
+	p.Commands += added.Commands
+	maps.Copy(p.Targets, added.Targets)
+	for commandType, count := range added.ByType {
+		p.ByType[commandType] += count
+	}
+
+	return nil
 }
 
-// checker is the state of one call of New.
+// checker is the state of one call of Plan.Add.
 type checker struct {
 	Config
-	plan *Plan
+	tenant string
+	file   *File
 }
 
 type group = groups.Group[[]imports.Command]
@@ -102,7 +114,7 @@ func (c *checker) checkFile(ctx context.Context, file *table.File) error {
 		Grouped: c.Spec.Grouped,
 		Convert: c.Spec.Commands,
 	}
-	out := bufio.NewWriter(c.plan.entries)
+	out := bufio.NewWriter(c.file.entries)
 	encoder := gob.NewEncoder(out)
 
 	var wrong FileError
@@ -126,7 +138,7 @@ func (c *checker) checkFile(ctx context.Context, file *table.File) error {
 	switch {
 	case wrong.Count > 0:
 		return &wrong
-	case c.plan.Rows == 0:
+	case c.file.Rows == 0:
 		return fmt.Errorf("%w: it contains nothing to import", event.ErrMalformed)
 	default:
 		return out.Flush()
@@ -142,7 +154,8 @@ func (e *FileError) add(rowErr *table.Error) {
 
 // add checks the commands of a group, and adds them to the plan.
 func (c *checker) add(encoder *gob.Encoder, rows group) error {
-	entry := Entry{ID: c.plan.IDs.OfRow(rows.Key)}
+	entry := Entry{ID: c.file.IDs.OfRow(rows.Key), Key: rows.Key}
+	c.file.Digits.Add(rows.Key)
 	for _, row := range rows.Rows {
 		entry.Places = append(entry.Places, row.Place())
 	}
@@ -159,15 +172,29 @@ func (c *checker) add(encoder *gob.Encoder, rows group) error {
 		}
 
 		numbered := sequence{command.Type, command.Stream}
-		command.ID = c.plan.IDs.OfCommand(entry.ID, command.Type, earlier[numbered])
+		command.ID = c.file.IDs.OfCommand(entry.ID, command.Type, earlier[numbered])
 		earlier[numbered]++
 		entry.Commands = append(entry.Commands, command)
-		c.plan.ByType[command.Type]++
+		c.file.ByType[command.Type]++
+		c.noteStream(&command)
 	}
 
-	c.plan.Rows += len(entry.Places)
-	c.plan.Commands += len(entry.Commands)
+	c.file.Rows += len(entry.Places)
+	c.file.Commands += len(entry.Commands)
 	return encoder.Encode(&entry)
+}
+
+func (c *checker) noteStream(command *Command) {
+	if !IsNumber(string(command.Stream)) {
+		return
+	}
+
+	aggregate := c.file.Targets[command.Type].Name
+	if c.file.StreamDigits[aggregate] == nil {
+		c.file.StreamDigits[aggregate] = &Digits{}
+	}
+
+	c.file.StreamDigits[aggregate].Add(string(command.Stream))
 }
 
 // encode makes the checks of the processor that need no state. The result has no ID.
@@ -229,7 +256,7 @@ func violationsOf(target *aggregates.Type, body proto.Message, encoded []byte) [
 
 // targetOf returns the aggregate type that handles a command. Its errors concern the whole import.
 func (c *checker) targetOf(commandType string) (*aggregates.Type, error) {
-	if known := c.plan.Targets[commandType]; known != nil {
+	if known := c.file.Targets[commandType]; known != nil {
 		return known, nil
 	}
 
@@ -250,10 +277,10 @@ func (c *checker) targetOf(commandType string) (*aggregates.Type, error) {
 	case target == nil:
 		return nil, fmt.Errorf("%w: the import sends %s, which no aggregate of this program accepts as a command",
 			event.ErrConfig, commandType)
-	case target.Tenanted && c.Tenant == "":
+	case target.Tenanted && c.tenant == "":
 		return nil, fmt.Errorf("%w: %s belong to tenants; name one with --tenant", event.ErrInvalid, target.Plural)
 	}
 
-	c.plan.Targets[commandType] = target
-	return target, target.At(c.Tenant, "any").Check()
+	c.file.Targets[commandType] = target
+	return target, target.At(c.tenant, "any").Check()
 }

@@ -46,9 +46,7 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 	}
 
 	// The order of the flags must not matter, because another key would make each row take effect again.
-	key := slices.SortedFunc(slices.Values(c.Key), func(a, b string) int {
-		return strings.Compare(table.Key(a), table.Key(b))
-	})
+	key := slices.SortedFunc(slices.Values(c.Key), table.CompareNames)
 	readers := make([]func(*table.Row) string, len(key))
 	for i, column := range key {
 		readers[i] = c.keyReader(column, mapping)

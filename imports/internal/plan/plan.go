@@ -1,5 +1,5 @@
-// Package plan checks a whole file before anything is sent, and keeps the resulting commands in a temporary file. So
-// the import sends exactly what was checked, and its memory does not grow with the file.
+// Package plan checks whole files before anything is sent, and keeps the resulting commands in temporary files. So the
+// import sends exactly what was checked, and its memory does not grow with the files.
 package plan
 
 import (
@@ -10,6 +10,7 @@ import (
 	"io"
 	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -18,26 +19,63 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 )
 
-// Plan contains the commands of a file. It must be closed.
+// Plan contains the commands of all files of an import.
 type Plan struct {
-	IDs         IDs
-	Tenant      string
-	Independent bool
+	Tenant string
+	Files  []*File
+	Totals
+}
+
+// Totals summarizes the commands of one or more files.
+type Totals struct {
 	// Rows and Commands are counts. ByType counts the commands of each type.
 	Rows, Commands int
 	ByType         map[string]int
 	// Targets contains the aggregate type that handles each of these types.
 	Targets map[string]*aggregates.Type
+}
+
+func newTotals() Totals {
+	return Totals{ByType: map[string]int{}, Targets: map[string]*aggregates.Type{}}
+}
+
+// New returns a plan without files. It must be closed.
+func New(tenant string) *Plan { return &Plan{Tenant: tenant, Totals: newTotals()} }
+
+// File contains the commands of a file.
+type File struct {
+	Source
+	Totals
+	// Name is that of the import, from which the IDs are derived.
+	Name        string
+	IDs         IDs
+	Independent bool
+	// Digits describes the keys, and StreamDigits the IDs of the streams that are numbers, by aggregate type.
+	Digits       Digits
+	StreamDigits map[string]*Digits
 
 	entries *spill.File
 }
 
+// Source says where the rows of a File come from.
+type Source struct {
+	Path string
+	// Flags is jobs.Import.Flags.
+	Flags []string
+	// Command is the type of all commands of an import without code. IsRenamed is true if the import's name has an
+	// earlier name of that type.
+	Command   string
+	IsRenamed bool
+}
+
 // Entry contains the commands of the rows with one key.
 type Entry struct {
-	// ID is the result of IDs.OfRow.
-	ID       string
+	// ID is the result of IDs.OfRow for the Key.
+	ID, Key  string
 	Places   []table.Place
 	Commands []Command
+
+	file *File
 }
 
 // Command is an encoded command.
@@ -51,6 +89,21 @@ type Command struct {
 
 // Line returns the line of the entry's first row.
 func (e *Entry) Line() int64 { return e.Places[0].Line }
+
+// File returns the file of an entry of Plan.Entries.
+func (e *Entry) File() *File { return e.file }
+
+// Place names the line and the file of such an entry.
+func (e *Entry) Place() string { return fmt.Sprintf("line %d of %s", e.Line(), e.file.Path) }
+
+// Time returns the effective time of the first command, or zero.
+func (e *Entry) Time() time.Time {
+	if len(e.Commands) == 0 {
+		return time.Time{}
+	}
+
+	return e.Commands[0].Time
+}
 
 // Size estimates the bytes of memory that the entry needs while its commands are sent.
 func (e *Entry) Size() int64 {
@@ -68,14 +121,36 @@ func (p *Plan) Address(command *Command) event.Address {
 	return p.Targets[command.Type].At(p.Tenant, command.Stream)
 }
 
-// Entries returns the entries in the order of the file. It ends after an error.
-func (p *Plan) Entries() iter.Seq2[*Entry, error] { return Decode[Entry](p.entries) }
+// IsIndependent reports whether all files are.
+func (p *Plan) IsIndependent() bool {
+	return !slices.ContainsFunc(p.Files, func(file *File) bool { return !file.Independent })
+}
 
-// EntryID is the part of an Entry that EntryIDs decodes.
-type EntryID struct{ ID string }
+// Aggregate returns the one of the Targets that has a name.
+func (p *Plan) Aggregate(name string) *aggregates.Type {
+	for _, target := range p.Targets {
+		if target.Name == name {
+			return target
+		}
+	}
 
-// EntryIDs is like Entries, but faster.
-func (p *Plan) EntryIDs() iter.Seq2[*EntryID, error] { return Decode[EntryID](p.entries) }
+	return nil
+}
+
+// RowOf returns the ID of the row if a command ID or a correlation ID belongs to one of the files.
+func (p *Plan) RowOf(id string) (row string, isOwn bool) {
+	for _, file := range p.Files {
+		if row, isOwn := file.IDs.RowOf(id); isOwn {
+			return row, true
+		}
+	}
+
+	return "", false
+}
+
+// DeadlineRow returns the ID that begins the correlation IDs of the deadlines which the import fires. So their sagas
+// count as those of a row.
+func (p *Plan) DeadlineRow() string { return p.Files[0].IDs.Prefix() + ".deadline" }
 
 // Decode returns the values that a gob.Encoder has written to a temporary file. It ends after an error.
 func Decode[T any](file *spill.File) iter.Seq2[*T, error] {
@@ -98,5 +173,9 @@ func Decode[T any](file *spill.File) iter.Seq2[*T, error] {
 	}
 }
 
-// Close frees the temporary file.
-func (p *Plan) Close() { p.entries.Discard() }
+// Close frees the temporary files.
+func (p *Plan) Close() {
+	for _, file := range p.Files {
+		file.entries.Discard()
+	}
+}

@@ -68,7 +68,8 @@ func uncompressed(r io.Reader) (io.Reader, error) {
 	case bytes.HasPrefix(magic, gzipMagic):
 		return gzip.NewReader(content)
 	case bytes.Equal(magic, zipMagic), bytes.Equal(magic, xlsMagic):
-		return nil, errorAt(0, "the file is a workbook (.xlsx, .xls, .ods) or a ZIP archive; save the sheet as CSV")
+		return nil, errorAt(0, "the file is a workbook or a ZIP archive; save the sheet as CSV, or as a file whose "+
+			"name ends with .xlsx")
 	default:
 		return content, nil
 	}

@@ -58,6 +58,8 @@ func (f *File) findFormat() error {
 	case jsonObject.MatchString(table):
 		f.separator = jsonLines
 		return f.checkMembers()
+	case f.opts.sheet != "":
+		return f.findColumns(table, string(SheetSeparator))
 	default:
 		return f.findColumns(table, separatorsOf(head))
 	}

@@ -66,6 +66,9 @@ func (h *header) index(column string) (int, bool) {
 // Key returns the form in which names are compared. It has no letter case, spaces, underscores or hyphens.
 func Key(name string) string { return string(appendKey(nil, name)) }
 
+// CompareNames orders the names of columns by their [Key].
+func CompareNames(a, b string) int { return strings.Compare(Key(a), Key(b)) }
+
 func appendKey(key []byte, name string) []byte {
 	start := len(key)
 	for i := range len(name) {

@@ -41,6 +41,9 @@ type Options struct {
 	Null []string // cells of CSV that stand for no value, such as NULL
 	// AsIs accepts rows that look like totals, and values that look damaged.
 	AsIs bool
+
+	// sheet is the name of the sheet that the text comes from, or empty.
+	sheet string
 }
 
 func (o Options) style() (style, error) {

@@ -66,6 +66,9 @@ func (f *File) Reading() Reading {
 		Format: formatNames[f.separator], Accented: f.accented,
 		Skipped: append([]SkippedLine{}, f.skipped...), Remarks: []string{},
 	}
+	if f.opts.sheet != "" {
+		reading.Format = fmt.Sprintf("the sheet %q", f.opts.sheet)
+	}
 	if f.header != nil {
 		reading.HeaderLine = f.header.line
 	}

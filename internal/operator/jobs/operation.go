@@ -103,6 +103,27 @@ type Operation struct {
 	Database string `json:"database,omitempty"`
 	// Acknowledged contains the partitions whose lost commands an operator has acknowledged.
 	Acknowledged []Acknowledgement `json:"acknowledged,omitempty"`
+	// Imports describes the files of an import.
+	Imports []Import `json:"imports,omitempty"`
+}
+
+// Import says how the rows of a file were identified, so that a later run does not take them for new ones.
+type Import struct {
+	// Name is that from which the IDs of the commands are derived.
+	Name   string `json:"name"`
+	Tenant string `json:"tenant,omitempty"`
+	// Command is the type of the commands of an import without code.
+	Command string `json:"command,omitempty"`
+	// Flags contains the flags on which the keys of the rows can depend, as they are written on the command line.
+	Flags []string `json:"flags"`
+	// Digits describes each part of the keys.
+	Digits []DigitCounts `json:"digits,omitempty"`
+}
+
+// DigitCounts contains the lengths of whole numbers that were written with leading zeros, and of those without.
+type DigitCounts struct {
+	Padded []int `json:"padded,omitempty"`
+	Plain  []int `json:"plain,omitempty"`
 }
 
 // CommandPartition identifies a partition of a commands topic. LogID changes when its offsets get a new meaning

@@ -28,6 +28,21 @@ type DueStream struct {
 func (s *States) Due(
 	ctx context.Context, deadline listing.Field, now time.Time, cursor string, limit int,
 ) (Page[DueStream], error) {
+	return s.due(ctx, deadline, nil, now, cursor, limit)
+}
+
+// DueIn returns the first page of [States.Due] for one tenant, which is empty if the type has no tenants.
+func (s *States) DueIn(
+	ctx context.Context, deadline listing.Field, tenant string, now time.Time, limit int,
+) ([]DueStream, error) {
+	page, err := s.due(ctx, deadline, &tenant, now, "", limit)
+	return page.Items, err
+}
+
+// due includes all tenants if tenant is nil.
+func (s *States) due(
+	ctx context.Context, deadline listing.Field, tenant *string, now time.Time, cursor string, limit int,
+) (Page[DueStream], error) {
 	table, err := s.tableWith(ctx, deadline)
 	if err != nil {
 		return Page[DueStream]{}, s.wrapError(err)
@@ -38,9 +53,9 @@ func (s *States) Due(
 	afterTenant, afterID, _ := strings.Cut(afterStream, separator)
 	rows, _ := s.pool.Query(ctx, fmt.Sprintf(`
 		SELECT %[1]s, tenant, id, version, updated_at FROM %[2]s
-		WHERE %[1]s <= $1 AND (%[1]s, tenant, id) > ($2, $3, $4)
+		WHERE %[1]s <= $1 AND (%[1]s, tenant, id) > ($2, $3, $4) AND ($6::text IS NULL OR tenant = $6)
 		ORDER BY 1, tenant, id LIMIT $5`, deadline.DeadlineSQL(), table),
-		listing.FormatTime(now), afterTime, afterTenant, afterID, limit)
+		listing.FormatTime(now), afterTime, afterTenant, afterID, limit, tenant)
 
 	var page Page[DueStream]
 	var row DueStream

@@ -51,3 +51,27 @@ func EffectiveCommands(ctx context.Context, db pg.DB, firstIDs []string) (map[st
 
 	return streams, err
 }
+
+// PaddedStreamLengths returns the lengths of the IDs that are whole numbers with leading zeros, among the streams of a
+// type in a tenant.
+func PaddedStreamLengths(ctx context.Context, db pg.DB, tenant, aggregate string) (lengths []int, err error) {
+	err = db.QueryRow(ctx, `SELECT coalesce(array_agg(DISTINCT length(stream)), '{}')
+		FROM {views}.all_history_events_with_deleted
+		WHERE stream > '0' AND stream < '1' AND stream ~ '^[0-9]+$' AND aggregate = $1 AND tenant = $2 AND version = 1`,
+		aggregate, tenant).Scan(&lengths)
+	return lengths, StoreError(ctx, "find the streams with leading zeros", err)
+}
+
+// ExistingStreams returns those of some streams that have events.
+func ExistingStreams(ctx context.Context, db pg.DB, tenant, aggregate string, ids []string) (map[string]bool, error) {
+	rows, _ := db.Query(ctx, `SELECT stream FROM {views}.all_history_events_with_deleted
+		WHERE stream = ANY ($1) AND aggregate = $2 AND tenant = $3 AND version = 1`, ids, aggregate, tenant)
+
+	exists := map[string]bool{}
+	var id string
+	_, err := pgx.ForEachRow(rows, []any{&id}, func() error {
+		exists[id] = true
+		return nil
+	})
+	return exists, StoreError(ctx, "find streams", err)
+}
