@@ -224,7 +224,7 @@ type consumerResumeCmd struct {
 	cmdline.OpsFlags
 	Name string `arg:"" optional:"" help:"Name of the consumer, as 'consumer list' shows it."`
 	All  bool   `help:"Resume all consumers that a loss has paused, except for those that an operator has paused, too."`
-	Yes  bool   `help:"Confirm what the consumers may repeat. It is required after a loss."`
+	Yes  bool   `help:"Confirm what the consumers may repeat. It is required after a loss, and for a deadline that an import has paused."`
 }
 
 func (c *consumerResumeCmd) Run(env *cmdline.Env) error {

@@ -141,21 +141,21 @@ func bankFiles(random *rand.Rand) []datedFile {
 	return []datedFile{accounts, loans, deposits}
 }
 
+func sendToBank(mem *cqrsflowtest.Memory, row datedRow) {
+	if _, isLoan := row.body.(*lendingv1.Grant); isLoan {
+		mem.Send(lending.Loans, event.StreamID(row.stream), row.body)
+	} else {
+		mem.Send(lending.Accounts, event.StreamID(row.stream), row.body)
+	}
+}
+
 func TestAnImportFiresDeadlinesBetweenItsRows(t *testing.T) {
 	t.Parallel()
 	s := startImportSystem(t, withTenantsAndServers(lending.Parts()...)...)
-	send := func(mem *cqrsflowtest.Memory, row datedRow) {
-		if _, isLoan := row.body.(*lendingv1.Grant); isLoan {
-			mem.Send(lending.Loans, event.StreamID(row.stream), row.body)
-		} else {
-			mem.Send(lending.Accounts, event.StreamID(row.stream), row.body)
-		}
-	}
-
 	for seed, flag := range []string{"", " --same-time-independent"} {
 		tenant := fmt.Sprint("t", seed)
 		files := bankFiles(rand.New(rand.NewPCG(uint64(seed), 1)))
-		want := eventsInMemory(t, lending.Parts(), send, files...)
+		want := eventsInMemory(t, lending.Parts(), sendToBank, files...)
 		for stream := range want {
 			want[stream] = slices.DeleteFunc(want[stream], isReminder) // It has FiringTime.
 		}
@@ -181,6 +181,13 @@ func TestAnImportFiresDeadlinesBetweenItsRows(t *testing.T) {
 		s.run(0, args+" --overdue keep", "")
 		assert.Equal(t, want, s.eventsIn(tenant))
 		assert.True(t, s.isPaused("loan.nextReview"))
+
+		_, errs = s.run(1, "consumer resume loan.nextReview", "")
+		assert.Contains(t, errs, "An import has paused the deadline")
+
+		forgotten := datedFile{command: "account/collect", columns: ",cents", rows: []datedRow{{9, "a0", ",1", nil}}}
+		_, errs = s.run(1, s.arguments(tenant, forgotten)+" --deadlines fire", "")
+		assert.Contains(t, errs, "begins at 1994-01-10T00:00:00Z, but an earlier import has fired the deadline")
 
 		_, errs = s.run(1, s.arguments("other", files...)+" --deadlines fire", "")
 		assert.Contains(t, errs, "an import for the tenant "+tenant+" has paused the deadline")
@@ -220,12 +227,13 @@ var invoices = decider.New[*lendingv1.Loan]("invoice",
 	}),
 	decider.Apply(func(s *lendingv1.Loan, _ *lendingv1.Reminded) { s.RemindAt = nil }))
 
+var invoicesPart = cqrsflow.Aggregate(invoices, cqrsflow.List(),
+	cqrsflow.Deadline("next_review", &lendingv1.Review{}, cqrsflow.DueTime),
+	cqrsflow.Deadline("remind_at", &lendingv1.Remind{}, cqrsflow.DueTime))
+
 func TestAnImportKeepsTheOrderOfEachStreamAndItsDeadlines(t *testing.T) {
 	t.Parallel()
-	part := cqrsflow.Aggregate(invoices, cqrsflow.List(),
-		cqrsflow.Deadline("next_review", &lendingv1.Review{}, cqrsflow.DueTime),
-		cqrsflow.Deadline("remind_at", &lendingv1.Remind{}, cqrsflow.DueTime))
-	s := startImportSystem(t, withTenantsAndServers(part)...)
+	s := startImportSystem(t, withTenantsAndServers(invoicesPart)...)
 	payments := func(rows ...datedRow) datedFile { return datedFile{command: "invoice/book", rows: rows} }
 
 	random := rand.New(rand.NewPCG(1, 2))
@@ -245,7 +253,7 @@ func TestAnImportKeepsTheOrderOfEachStreamAndItsDeadlines(t *testing.T) {
 
 	args := s.arguments("many", payments(rows...)) + " --deadlines fire"
 	s.run(0, args+" --overdue keep", "")
-	assert.Equal(t, eventsInMemory(t, []cqrsflow.Part{part}, send, payments(rows...)), s.eventsIn("many"))
+	assert.Equal(t, eventsInMemory(t, []cqrsflow.Part{invoicesPart}, send, payments(rows...)), s.eventsIn("many"))
 
 	s.run(0, args+" --overdue fire", "")
 	assert.True(t, s.isPaused("invoice.nextReview"))

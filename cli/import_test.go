@@ -419,6 +419,9 @@ func TestADryRunNeedsNoServerAndNamesSubscribers(t *testing.T) {
 		assert.Contains(t, errs, want, args)
 	}
 
+	out, _ = s.run(0, "import --dry-run purse/open-wallet - --stream id --key id --only id", "id,balance\n1,1\n")
+	assert.Contains(t, out, `The column "balance" was not read because of --only`)
+
 	_, errs := s.run(2, open+"--stream id", "id;amount\n1;1\n")
 	assert.Contains(t, errs, `if each purse has only one such row ever, write --key "id"`)
 }

@@ -140,7 +140,7 @@ func (c *Checked) questions() (questions []string) {
 		questions = append(questions, fmt.Sprintf("The rows can set deadlines, which would fire before the later rows "+
 			"have arrived: %s. The import must pause them, for all streams and tenants. To agree, add one of:\n"+
 			"  --deadlines %s  fires them between the rows, at their due times; name all files that matter for them\n"+
-			"  --deadlines %s  fires none before the last row",
+			"  --deadlines %s  fires none before the last row, so those that later rows cancel never fire",
 			strings.Join(c.deadlineNames(), ", "), fireDeadlines, holdDeadlines))
 	}
 

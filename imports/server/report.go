@@ -24,7 +24,13 @@ type fileReading struct {
 
 func (c *Checked) readings() (readings []fileReading) {
 	for i, source := range c.sources {
-		readings = append(readings, fileReading{source.File, c.tables[i].Reading(), source.Refused})
+		reading := c.tables[i].Reading()
+		for _, column := range c.plan.Files[i].LeftOut {
+			reading.Remarks = append(reading.Remarks,
+				fmt.Sprintf("The column %.60q was not read because of --only, although a field has its name", column))
+		}
+
+		readings = append(readings, fileReading{source.File, reading, source.Refused})
 	}
 
 	return readings
@@ -107,7 +113,7 @@ func (r *report) write(w io.Writer, prefix string) {
 }
 
 func summaryOf(report *load.Report) string {
-	if report.Before == report.Commands && report.Commands > 0 {
+	if report.Before == report.Commands && report.Commands > 0 && len(report.Fired) == 0 {
 		return "everything had been imported before, nothing changed"
 	}
 
@@ -145,8 +151,8 @@ func (r *report) writeDeadlines(w io.Writer) {
 	}
 
 	if len(r.Overdue) > 0 {
-		fmt.Fprintln(w, "If more files follow, import them next, with --overdue keep. Give the last import --overdue "+
-			"fire, or repeat this one with it. That fires everything up to today.")
+		fmt.Fprintln(w, "If files with later rows follow, import them next, with --overdue keep. Give the last import "+
+			"--overdue fire, or repeat this one with it. That fires everything up to today.")
 	}
 }
 
@@ -175,7 +181,7 @@ func (r *report) writeRefusals(w io.Writer) {
 
 	if r.Changed > 0 {
 		fmt.Fprintln(w, "An import cannot change a row; send a command that corrects it. If the file is the same, "+
-			"check that its flags are, too.")
+			"its flags have changed. After a trial with wrong flags, `cqrsflow dev --reset` starts anew.")
 	}
 
 	var paths []string

@@ -47,7 +47,7 @@ type ConsumerStatus struct {
 	Kind          string        `json:"kind" enum:"projection,index,subscriber,reactor,outbound,inbound,deadline"`
 	State         string        `json:"state" enum:"running,failing,stopped,pausing,paused,removed,unknown" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it. unknown: it is not known whether it is paused, or whether it runs."`
 	Pause         *Pause        `json:"pause,omitempty" doc:"Absent unless an operator or a loss has paused the consumer."`
-	MayRepeat     string        `json:"mayRepeat,omitempty" doc:"What a resume may repeat after a loss."`
+	MayRepeat     string        `json:"mayRepeat,omitempty" doc:"What a resume may repeat after a loss, or fire during an import."`
 	FirstUnread   string        `json:"firstUnread,omitempty" doc:"Where a paused consumer continues in the stream's partition."`
 	Running       bool          `json:"running" doc:"False if it is certain that no process runs the consumer."`
 	Topic         string        `json:"topic,omitempty" doc:"The name in Kafka of an inbound or outbound topic."`
@@ -110,7 +110,7 @@ type PauseRequest struct {
 	Reason   string
 }
 
-// ResumeRequest asks to end a pause. Yes is the confirmation after a loss.
+// ResumeRequest asks to end a pause. Yes is the confirmation after a loss, or during an import.
 type ResumeRequest struct {
 	Consumer string
 	Yes      bool
@@ -136,4 +136,5 @@ type Pause struct {
 	Automatic bool      `json:"automatic,omitempty" doc:"True if only the loss has paused the consumer, and no operator."`
 	ByImport  bool      `json:"byImport,omitempty" doc:"True if an import has paused the deadline. The import resumes it when nothing is overdue."`
 	Tenant    string    `json:"tenant,omitempty" doc:"The tenant of that import."`
+	Reached   time.Time `json:"reached,omitzero" doc:"The effective time up to which imports have fired the deadline during this pause."`
 }

@@ -140,8 +140,8 @@ func (a *Admin) Pause(ctx context.Context, request operator.PauseRequest) (opera
 	return result, nil
 }
 
-// Resume removes the pause of a consumer. It does nothing if the consumer is not paused. After a loss, it needs
-// request.Yes. Without that, the error says what may repeat.
+// Resume removes the pause of a consumer. It does nothing if the consumer is not paused. After a loss, and during
+// an import, it needs request.Yes. Without that, the error says what may repeat.
 func (a *Admin) Resume(ctx context.Context, request operator.ResumeRequest) (operator.Changed, error) {
 	result := operator.Changed{Consumer: request.Consumer}
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
@@ -152,7 +152,7 @@ func (a *Admin) Resume(ctx context.Context, request operator.ResumeRequest) (ope
 		return result, err
 	}
 
-	if pause.Loss != "" && !request.Yes {
+	if (pause.Loss != "" || pause.ByImport) && !request.Yes {
 		status, err := a.certainStatus(ctx, request.Consumer)
 		if err != nil {
 			return result, err
@@ -195,7 +195,12 @@ var repetitions = map[consumerinfo.Kind]string{
 
 // describeRepetitions returns the value of MayRepeat for a status.
 func describeRepetitions(status operator.ConsumerStatus) string {
-	if status.Pause == nil || status.Pause.Loss == "" {
+	switch {
+	case status.Pause != nil && status.Pause.Loss == "" && status.Pause.ByImport:
+		return "An import has paused the deadline " + status.Name + ". A resume fires at once all that is overdue, " +
+			"also if rows that would prevent it have not been imported yet. Complete the import instead, with " +
+			"--overdue fire."
+	case status.Pause == nil || status.Pause.Loss == "":
 		return ""
 	}
 

@@ -94,6 +94,18 @@ func keysOf(names []string) map[string]bool {
 	return keys
 }
 
+// isUnnamed reports whether Options.Only leaves out the column with a table.Key.
+func (m *Mapping) isUnnamed(key string) bool {
+	return len(m.only) > 0 && !m.only[key] && !m.other[key] && m.renamed[key] == nil
+}
+
+// LeftOut returns the columns of a header that Options.Only leaves out, although a field has their name.
+func (m *Mapping) LeftOut(header []string) []string {
+	return slices.DeleteFunc(slices.Clone(header), func(column string) bool {
+		return !m.isUnnamed(table.Key(column)) || findPath(m.message.Descriptor(), column) == nil
+	})
+}
+
 // newPlan returns a plan, or the column that prevents one.
 func (m *Mapping) newPlan(columns []string) (p *plan, culprit string, err error) {
 	p = &plan{columns: columns}
@@ -103,8 +115,7 @@ func (m *Mapping) newPlan(columns []string) (p *plan, culprit string, err error)
 		if target == nil {
 			target = findPath(m.message.Descriptor(), column)
 		}
-		isUnnamed := len(m.only) > 0 && !m.only[key] && !m.other[key] && m.renamed[key] == nil
-		if isUnnamed || m.ignored[key] || target == nil && m.other[key] {
+		if m.isUnnamed(key) || m.ignored[key] || target == nil && m.other[key] {
 			continue
 		}
 		if target == nil {

@@ -42,7 +42,7 @@ func (r *run) processor() consumer {
 var (
 	errPaused       = errors.New("is paused")
 	errNotRunning   = errors.New("is not running")
-	errPauseChanged = errors.New("has been resumed or paused by somebody else")
+	errPauseChanged = errors.New("a pause has changed")
 )
 
 // check returns an error if a consumer cannot make progress.

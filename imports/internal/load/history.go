@@ -28,13 +28,15 @@ func (r *run) awaitHistory(ctx context.Context) (*history, error) {
 }
 
 // findEarlier writes the rowEffects of the rows that have taken effect to a file, in the order of the plan. It does so
-// before anything is sent, so that the commands continue while PostgreSQL is unavailable.
-func (h *history) findEarlier(ctx context.Context, file *spill.File) error {
+// before anything is sent, so that the commands continue while PostgreSQL is unavailable. It returns the files of the
+// plan that have no such row.
+func (h *history) findEarlier(ctx context.Context, file *spill.File) (newFiles []*plan.File, _ error) {
+	newFiles = slices.Clone(h.Plan.Files)
 	hasRunBefore := map[*plan.File]bool{}
 	for _, source := range h.Plan.Files {
 		hasRows, err := h.hasRowsOf(ctx, source.Name)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if hasRows {
 			hasRunBefore[source] = true
@@ -42,50 +44,61 @@ func (h *history) findEarlier(ctx context.Context, file *spill.File) error {
 	}
 
 	if len(hasRunBefore) == 0 {
-		return nil
+		return newFiles, nil
 	}
 
 	out := bufio.NewWriter(file)
-	encoder := gob.NewEncoder(out)
-	var rows []string
+	search := &earlierSearch{history: h, out: gob.NewEncoder(out), hasEffects: map[*plan.File]bool{}}
 	for entry, err := range h.Plan.Entries() {
-		if err == nil && len(rows) == lookupRows {
-			err = h.save(ctx, encoder, rows)
-			rows = rows[:0]
+		if err == nil && len(search.rows) == lookupRows {
+			err = search.save(ctx)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 
 		if hasRunBefore[entry.File()] {
-			rows = append(rows, entry.ID)
+			search.rows = append(search.rows, entry.ID)
+			search.files = append(search.files, entry.File())
 		}
 	}
 
-	if err := h.save(ctx, encoder, rows); err != nil {
-		return err
+	if err := search.save(ctx); err != nil {
+		return nil, err
 	}
 
-	return out.Flush()
+	return slices.DeleteFunc(newFiles, func(f *plan.File) bool { return search.hasEffects[f] }), out.Flush()
 }
 
-// save writes the effects of some rows.
-func (h *history) save(ctx context.Context, out *gob.Encoder, rows []string) error {
-	byRow, err := h.effectsOf(ctx, rows)
+// earlierSearch is the state of one call of findEarlier.
+type earlierSearch struct {
+	*history
+	// rows contains the IDs for the next query, and files the file of each.
+	rows       []string
+	files      []*plan.File
+	out        *gob.Encoder
+	hasEffects map[*plan.File]bool
+}
+
+// save writes the effects of the rows, and empties them.
+func (s *earlierSearch) save(ctx context.Context) error {
+	byRow, err := s.effectsOf(ctx, s.rows)
 	if err != nil {
 		return err
 	}
 
-	for _, row := range rows {
+	for i, row := range s.rows {
 		if byRow[row] == nil {
 			continue
 		}
 
-		if err := out.Encode(rowEffects{Row: row, Effects: byRow[row]}); err != nil {
+		s.hasEffects[s.files[i]] = true
+		if err := s.out.Encode(rowEffects{Row: row, Effects: byRow[row]}); err != nil {
 			return fmt.Errorf("write a temporary file: %w", err)
 		}
 	}
 
+	s.rows, s.files = s.rows[:0], s.files[:0]
 	return nil
 }
 

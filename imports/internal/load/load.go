@@ -102,6 +102,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	}
 
 	err := r.whileProcessorRuns(ctx, r.steps)
+	r.reportPauses(ctx)
 	return r.report, err
 }
 
@@ -158,9 +159,10 @@ func (r *run) newClock() *clock {
 
 // prepare makes the checks that need the system, fills the file of findEarlier, and pauses the deadlines.
 func (r *run) prepare(ctx context.Context, earlier *spill.File) error {
+	var newFiles []*plan.File
 	history, err := r.awaitHistory(ctx)
 	if err == nil {
-		err = history.findEarlier(ctx, earlier)
+		newFiles, err = history.findEarlier(ctx, earlier)
 	}
 	if err != nil {
 		return fmt.Errorf("find the rows that have been imported before: %w", err)
@@ -169,11 +171,19 @@ func (r *run) prepare(ctx context.Context, earlier *spill.File) error {
 	if err := history.checkRows(ctx); err != nil {
 		return err
 	}
-	if err := r.record(ctx); err != nil {
+
+	state, err := r.readStates(ctx)
+	if err == nil {
+		err = r.checkPauses(state, newFiles)
+	}
+	if err == nil {
+		err = r.record(ctx)
+	}
+	if err != nil {
 		return err
 	}
 
-	return r.pauseDeadlines(ctx)
+	return r.pauseDeadlines(ctx, state)
 }
 
 // whileProcessorRuns calls work, and ends it if no process decides commands, or if the pause of a deadline

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -38,8 +37,6 @@ func (e *sentEntry) weight() int64 { return min(e.Size(), maxOpenBytes) }
 type sending struct {
 	*run
 	order order
-	// latest is the latest effective time of the rows so far.
-	latest time.Time
 	// stop ends the import, and with it the wait for all outcomes.
 	stop context.CancelCauseFunc
 	// open counts the commands without an outcome.
@@ -67,7 +64,7 @@ func (r *run) sendAll(ctx context.Context, between *clock, earlier *spill.File) 
 	send := func(entry *plan.Entry, found effects) error { return s.sendEntry(ctx, entry, found) }
 	err := r.withEarlier(earlier, send)
 	if err == nil {
-		err = s.order.finish(ctx, s.latest)
+		err = s.order.finish(ctx, r.Plan.Latest)
 	}
 	if err != nil {
 		stop(err)
@@ -95,10 +92,6 @@ func (s *sending) sendEntry(ctx context.Context, planned *plan.Entry, earlier ef
 		return err
 	}
 	defer func() { s.sent <- entry }()
-
-	if count := len(entry.Commands); count > 0 {
-		s.latest = entry.Commands[count-1].Time
-	}
 
 	repeated, fresh := s.divide(entry, earlier)
 	for _, i := range repeated {

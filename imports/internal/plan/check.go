@@ -90,6 +90,8 @@ func (p *Plan) Add(ctx context.Context, file *table.File, cfg Config) error {
 	p.Files = append(p.Files, added)
 	p.Rows += added.Rows
 	p.Commands += added.Commands
+	p.include(added.Earliest)
+	p.include(added.Latest)
 	maps.Copy(p.Targets, added.Targets)
 	for commandType, count := range added.ByType {
 		p.ByType[commandType] += count
@@ -176,6 +178,7 @@ func (c *checker) add(encoder *gob.Encoder, rows group) error {
 		earlier[numbered]++
 		entry.Commands = append(entry.Commands, command)
 		c.file.ByType[command.Type]++
+		c.file.include(command.Time)
 		c.noteStream(&command)
 	}
 

@@ -53,6 +53,7 @@ func (c Columns) Configure(cfg *Config, header []string) error {
 	}
 
 	cfg.ColumnOf = mapping.ColumnOf
+	cfg.LeftOut = mapping.LeftOut(header)
 	cfg.Spec.Key = func(row *imports.Row) string {
 		parts := make([]string, len(key))
 		isEmpty := true

@@ -75,12 +75,12 @@ func (p *Plan) CheckTimes(reason string) error {
 
 		for _, command := range entry.Commands {
 			if command.Time.IsZero() {
-				return fmt.Errorf("%w: %s has no effective time, which each row needs %s; nothing was sent",
-					event.ErrMalformed, entry.Place(), reason)
+				return fmt.Errorf("%w: %s has no effective time, which each row needs %s; give it one with --time, "+
+					"or in the import's code; nothing was sent", event.ErrInvalid, entry.Place(), reason)
 			}
 			if command.Time.Before(latest) {
 				return fmt.Errorf("%w: %s (%s) is earlier than %s (%s); sort each file by time, oldest first, "+
-					"which is needed %s; nothing was sent", event.ErrMalformed,
+					"which is needed %s; nothing was sent", event.ErrInvalid,
 					entry.Place(), command.Time.Format(time.RFC3339Nano),
 					previous.Place(), latest.Format(time.RFC3339Nano), reason)
 			}

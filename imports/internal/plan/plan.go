@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/causation"
 )
 
 // Plan contains the commands of all files of an import.
@@ -33,6 +34,17 @@ type Totals struct {
 	ByType         map[string]int
 	// Targets contains the aggregate type that handles each of these types.
 	Targets map[string]*aggregates.Type
+	// Earliest and Latest are the limits of the effective times. They are zero if there are none.
+	Earliest, Latest time.Time
+}
+
+func (t *Totals) include(effective time.Time) {
+	if t.Earliest.IsZero() || (!effective.IsZero() && effective.Before(t.Earliest)) {
+		t.Earliest = effective
+	}
+	if effective.After(t.Latest) {
+		t.Latest = effective
+	}
 }
 
 func newTotals() Totals {
@@ -66,6 +78,8 @@ type Source struct {
 	// earlier name of that type.
 	Command   string
 	IsRenamed bool
+	// LeftOut contains the columns that --only leaves out, although a field has their name.
+	LeftOut []string
 }
 
 // Entry contains the commands of the rows with one key.
@@ -150,7 +164,9 @@ func (p *Plan) RowOf(id string) (row string, isOwn bool) {
 
 // DeadlineRow returns the ID that begins the correlation IDs of the deadlines which the import fires. So their sagas
 // count as those of a row.
-func (p *Plan) DeadlineRow() string { return p.Files[0].IDs.Prefix() + ".deadline" }
+func (p *Plan) DeadlineRow() string {
+	return p.Files[0].IDs.Prefix() + "." + causation.ImportedDeadlineRow
+}
 
 // Decode returns the values that a gob.Encoder has written to a temporary file. It ends after an error.
 func Decode[T any](file *spill.File) iter.Seq2[*T, error] {

@@ -68,6 +68,7 @@ func (f *File) Reading() Reading {
 	}
 	if f.opts.sheet != "" {
 		reading.Format = fmt.Sprintf("the sheet %q", f.opts.sheet)
+		reading.Accented = "" // A workbook states its encoding.
 	}
 	if f.header != nil {
 		reading.HeaderLine = f.header.line

@@ -9,7 +9,8 @@ import (
 
 var (
 	errNoTime = errors.New("is not a date or time; " +
-		"write it like 2010-12-03 or 2010-12-03 08:26:00+01:00, or describe it with --date-layout")
+		"write it like 2010-12-03 or 2010-12-03 08:26:00+01:00, or describe it with --date-layout; " +
+		"if it stands for no value, use --null")
 	errNoSuchDate = errors.New("is not a date of the calendar")
 	errDateNumber = errors.New("is a number, not a date; " +
 		"format the column as a date, such as 2010-12-03, or describe it, as in --date-layout=YYMMDD")
