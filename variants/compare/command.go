@@ -27,9 +27,10 @@ type compareCmd struct {
 	EffectiveFrom time.Time        `help:"Compare only commands with an effective time from this time (RFC 3339) or day on. Use it for imported history."`
 	EffectiveTo   time.Time        `help:"Compare only commands with an effective time before this time (RFC 3339) or day."`
 	Streams       int              `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
+	Whole         bool             `help:"Replay the commands from outside through all aggregates, reactors and deadlines, once for each variant."`
 	Diverge       bool             `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
 	Ignore        []string         `placeholder:"FIELD" help:"Fields of events whose differences do not count, such as OrderPaid.shipping, or lines.name for all event types that have it."`
-	Metric        []string         `help:"Metrics to compare. The default is all metrics of the aggregate type."`
+	Metric        []string         `help:"Metrics to compare. The default is all metrics of the aggregate type, or with --whole of the application."`
 	HTML          string           `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
 	MaxDiff       string           `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
 	MaxSlowdown   string           `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
@@ -105,7 +106,14 @@ func (c *compareCmd) config(e *cmdline.Env) (cfg replay.Config, thresholds repla
 		return cfg, thresholds, err
 	}
 
+	if c.Whole && (c.Streams != 0 || c.Diverge || len(c.Ignore) > 0 || c.MaxDiff+c.MaxSlowdown != "") {
+		return cfg, thresholds, cmdline.UsageErrorf("--whole cannot be combined with --streams, --diverge, --ignore, " +
+			"--max-diff or --max-slowdown, which concern single decisions")
+	}
+
 	cfg = replay.Config{
+		App:           replay.Application{Config: e.Program.InMemory()},
+		Whole:         c.Whole,
 		Type:          t,
 		Log:           aggregates.LogOf(e.Program.Logs, t.Name),
 		Control:       c.Control,
@@ -121,6 +129,10 @@ func (c *compareCmd) config(e *cmdline.Env) (cfg replay.Config, thresholds repla
 		Budget:        c.Budget,
 		Examples:      c.Examples,
 	}
+	for _, consumer := range e.Program.Effects() {
+		cfg.App.Consumers = append(cfg.App.Consumers, consumer.Describe())
+	}
+
 	custom, err := c.metricsOf(e, t)
 	if err != nil {
 		return cfg, thresholds, err

@@ -1,6 +1,8 @@
 // Package compare adds the subcommand `compare`, which compares two variants of an aggregate's decisions
 // (decider.Variant) on recorded history. It replays the commands in the log against both variants, and reports where
-// their decisions differ, how that affects business metrics, and which variant is faster. It writes nothing to the log.
+// their decisions differ, how that affects business metrics, and which variant is faster. With --whole, the
+// application's reactors and deadlines run, too. It writes nothing to the log.
+//
 // See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/compare.md. To compare variants on live traffic,
 // use package experiments.
 package compare
@@ -20,7 +22,8 @@ import (
 
 // Metric is a number by which variants are compared, such as revenue. The rate of rejections is always compared.
 type Metric struct {
-	// Aggregate is the aggregate type, such as "order".
+	// Aggregate is the aggregate type whose events count, such as "order". With --whole, the metrics of all types are
+	// reported, so a metric can count what a saga does to another type than the compared one.
 	Aggregate string
 	// Name selects the metric in the flag --metric. It must be lower case.
 	Name string
@@ -50,17 +53,20 @@ func Part(metrics ...Metric) cqrsflow.Part {
 	})
 }
 
-// metricsOf returns the application's metrics of an aggregate type.
-func (c *compareCmd) metricsOf(e *cmdline.Env, t *aggregates.Type) (out []replay.Metric, err error) {
+// metricsOf returns the application's metrics of an aggregate type, or all of them with --whole.
+func (c *compareCmd) metricsOf(e *cmdline.Env, compared *aggregates.Type) (out []replay.Metric, err error) {
 	for _, m := range c.metrics {
-		if _, known := e.Program.Lookup(m.Aggregate); !known || m.Of == nil {
+		t, known := e.Program.Lookup(m.Aggregate)
+		if !known || m.Of == nil {
 			return nil, fmt.Errorf(
 				"%w: the compare.Metric %q needs Of, and one of the program's aggregate types instead of %q",
 				event.ErrConfig, m.Name, m.Aggregate)
 		}
 
-		if m.Aggregate == t.Name || m.Aggregate == t.Plural {
-			out = append(out, replay.Sum(m.Name, m.Title, m.Of))
+		if t.Name == compared.Name || c.Whole {
+			metric := replay.Sum(m.Name, m.Title, m.Of)
+			metric.Aggregate = t.Name
+			out = append(out, metric)
 		}
 	}
 

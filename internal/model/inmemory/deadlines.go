@@ -71,9 +71,24 @@ type timers struct {
 	// stuck contains the timers whose commands have left them due. A real system repeats such a command every minute.
 	// Here, it is repeated when its stream changes, and at the end of each move of the clock.
 	stuck map[*timer]DeadJob
+	// cleared contains the timers that have been cleared since the last call of forgetCleared.
+	cleared map[*timer]bool
 }
 
-func newTimers() timers { return timers{all: map[timerKey]*timer{}, stuck: map[*timer]DeadJob{}} }
+func newTimers() timers {
+	return timers{all: map[timerKey]*timer{}, stuck: map[*timer]DeadJob{}, cleared: map[*timer]bool{}}
+}
+
+// forgetCleared frees the timers that are not set. Until then, they count the firings of a loop that sets them again.
+func (ts *timers) forgetCleared() {
+	for t := range ts.cleared {
+		delete(ts.all, t.timerKey)
+	}
+
+	if len(ts.cleared) > 0 {
+		ts.cleared = map[*timer]bool{}
+	}
+}
 
 // next returns the earliest time of a queued timer.
 func (ts *timers) next() (due time.Time, ok bool) {
@@ -122,17 +137,21 @@ func (r *Runtime) setTimers(stream event.Address, state any) {
 		if t == nil && due == nil {
 			continue
 		}
-		if t == nil { // It stays in the map, because a loop may clear it and set it again.
+		if t == nil {
 			t = &timer{timerKey: key, index: -1}
 			r.timers.all[key] = t
 		}
 
 		r.timers.stop(t)
-		if due != nil {
-			t.due = aggregates.DueTime(due.AsTime())
-			t.attempts = 0
-			heap.Push(&r.timers.queue, t)
+		if due == nil {
+			r.timers.cleared[t] = true
+			continue
 		}
+
+		delete(r.timers.cleared, t)
+		t.due = aggregates.DueTime(due.AsTime())
+		t.attempts = 0
+		heap.Push(&r.timers.queue, t)
 	}
 }
 
@@ -152,7 +171,13 @@ func (r *Runtime) fireDeadline() bool {
 		return false
 	}
 
-	t := heap.Pop(&r.timers.queue).(*timer)
+	r.fireTimer(r.timers.queue[0])
+	return true
+}
+
+// fireTimer sends the command of a queued timer.
+func (r *Runtime) fireTimer(t *timer) {
+	r.timers.stop(t)
 	deadline := r.cfg.Deadlines[t.deadline]
 	if err := r.fire(deadline, t); err != nil {
 		r.timers.stuck[t] = DeadJob{
@@ -160,8 +185,6 @@ func (r *Runtime) fireDeadline() bool {
 			Err: fmt.Errorf("%s of %s: %w", deadline.CommandType(), t.stream, err),
 		}
 	}
-
-	return true
 }
 
 // fire sends the command of a timer. It returns an error unless that has set or cleared the timer.

@@ -43,7 +43,7 @@ func (s *Streams) Decide(cmd *wire.Command, body proto.Message, now time.Time) D
 	if commandType.Transaction {
 		decision = s.decideTransaction(cmd, body)
 	} else {
-		decision = decideSingleStream(typ, cmd, body, target)
+		decision = s.decideSingleStream(typ, cmd, body, target)
 	}
 
 	if decision.Err == nil && cmd.Deadline != "" && len(decision.Events) > 0 {
@@ -91,15 +91,26 @@ func (s *Streams) decideTransaction(cmd *wire.Command, body proto.Message) Decis
 	tx.Load = func(typ *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
 		return s.Load(typ.At(cmd.Tenant, id)), nil
 	}
+	tx.VariantOf = func(typ *aggregates.Type, _ event.StreamID) string { return s.variantFor(typ, cmd) }
 	err := tx.Run(body)
 	return Decision{Err: err, Streams: tx.Streams, Events: tx.Events, isTransaction: true}
 }
 
-func decideSingleStream(
+// variantFor returns the name of the variant that decides a command or its step, or "" for the default.
+func (s *Streams) variantFor(typ *aggregates.Type, cmd *wire.Command) string {
+	if s.variantOf == nil {
+		return ""
+	}
+
+	return s.variantOf(typ, cmd)
+}
+
+func (s *Streams) decideSingleStream(
 	typ *aggregates.Type, cmd *wire.Command, body proto.Message, target aggregates.Snapshot,
 ) Decision {
 	stream := &aggregates.TxStream{Type: typ, ID: cmd.Stream, Snapshot: target, Before: target, Commanded: true}
-	bodies, err := typ.Decide(*cmd, body, target.State)
+	variant, _ := typ.Variant(s.variantFor(typ, cmd))
+	bodies, err := variant.Decide(*cmd, body, target.State)
 	decision := Decision{Streams: []*aggregates.TxStream{stream}}
 	decision.Err = cmp.Or(err, aggregates.CheckEventCount(len(bodies)))
 	if decision.Err != nil || len(bodies) == 0 {

@@ -2,7 +2,7 @@
 // deadlines.
 //
 // [Streams] contains the states, and decides a command by the rules that it shares with the processor (packages
-// aggregates and causation). It checks no permissions, has no limits of size, and decides with the default variants.
+// aggregates and causation). It checks no permissions, and has no limits of size.
 //
 // A [Runtime] adds reactors, deadlines and a clock. Its order is one of those that a real system can have:
 //

@@ -28,6 +28,14 @@ type Config struct {
 	// Deliver, if set, gets each event, in order, once its saga has ended. It stands for subscribers, and may call
 	// Send.
 	Deliver func(*event.Recorded)
+
+	// Storage, if set, keeps the streams.
+	Storage Storage
+	// VariantOf, if set, returns the variant of an aggregate type that decides a command, or "" for the default.
+	VariantOf func(*aggregates.Type, *wire.Command) string
+	// OnDecision, if set, gets each command with its result, also those of reactors and deadlines. It must not call the
+	// Runtime.
+	OnDecision func(*wire.Command, proto.Message, Result)
 }
 
 // Runtime runs an application.
@@ -64,8 +72,11 @@ type DeadJob struct {
 
 // New returns a Runtime without events.
 func New(cfg Config) *Runtime {
+	streams := NewStreams(cfg.Logs)
+	streams.storage = cfg.Storage
+	streams.variantOf = cfg.VariantOf
 	return &Runtime{
-		Streams: NewStreams(cfg.Logs),
+		Streams: streams,
 		cfg:     cfg,
 		now:     asRecordedTime(cfg.Start),
 		timers:  newTimers(),
@@ -147,6 +158,15 @@ func (r *Runtime) settle() {
 
 // execute decides a command, and appends its events.
 func (r *Runtime) execute(cmd *wire.Command, body proto.Message) Result {
+	result := r.decideAndAppend(cmd, body)
+	if r.cfg.OnDecision != nil {
+		r.cfg.OnDecision(cmd, body, result)
+	}
+
+	return result
+}
+
+func (r *Runtime) decideAndAppend(cmd *wire.Command, body proto.Message) Result {
 	var decision Decision
 	var events []*event.Recorded
 	err := usercode.Catch(func() (err error) {

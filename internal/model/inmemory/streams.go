@@ -8,15 +8,27 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
 // Streams contains the current states of all streams. States are never modified, only replaced.
 type Streams struct {
 	// logs contains the log of each aggregate type, by the name of the type.
-	logs      map[string]*aggregates.Type
+	logs map[string]*aggregates.Type
+	// snapshots contains the streams, unless there is a storage.
 	snapshots map[event.Address]aggregates.Snapshot
+	storage   Storage
+	// variantOf is Config.VariantOf.
+	variantOf func(*aggregates.Type, *wire.Command) string
 	// holders counts the streams that have a unique value.
 	holders map[uniqueValue]int
+}
+
+// Storage keeps streams for an application whose states may not fit into memory.
+type Storage interface {
+	// Load returns an empty snapshot for a stream without events.
+	Load(event.Address) aggregates.Snapshot
+	Store(event.Address, aggregates.Snapshot)
 }
 
 // uniqueValue is a value with the streams among which it must be unique.
@@ -46,7 +58,7 @@ func NewStreams(logs []*aggregates.Type) *Streams {
 	return s
 }
 
-// Clone returns a copy that changes independently.
+// Clone returns a copy that changes independently. Like All, it is not for a Runtime with a Storage.
 func (s *Streams) Clone() *Streams {
 	return &Streams{logs: s.logs, snapshots: maps.Clone(s.snapshots), holders: maps.Clone(s.holders)}
 }
@@ -62,6 +74,9 @@ func (s *Streams) Type(name string) *aggregates.Type {
 
 // Load returns a stream of a known aggregate type. The caller must not modify the state.
 func (s *Streams) Load(stream event.Address) aggregates.Snapshot {
+	if s.storage != nil {
+		return s.storage.Load(stream)
+	}
 	if snapshot, hasEvents := s.snapshots[stream]; hasEvents {
 		return snapshot
 	}
@@ -84,7 +99,11 @@ func (s *Streams) Store(stream event.Address, snapshot aggregates.Snapshot) {
 		}
 	}
 
-	s.snapshots[stream] = snapshot
+	if s.storage != nil {
+		s.storage.Store(stream, snapshot)
+	} else {
+		s.snapshots[stream] = snapshot
+	}
 }
 
 // All returns the streams that have events, in no particular order.

@@ -16,11 +16,11 @@ import (
 // MaxReactions is the limit of the saga.
 const MaxReactions = 4
 
-// Parts returns the aggregates and the saga.
-func Parts() []cqrsflow.Part {
+// Parts returns the aggregates and the saga. loanOptions can add variants.
+func Parts(loanOptions ...decider.Option) []cqrsflow.Part {
 	return []cqrsflow.Part{
 		cqrsflow.Aggregate(Accounts, cqrsflow.List("cents")),
-		cqrsflow.Aggregate(Loans, cqrsflow.List(),
+		cqrsflow.Aggregate(Loans.With(loanOptions...), cqrsflow.List(),
 			cqrsflow.Deadline("next_review", &lendingv1.Review{}, cqrsflow.DueTime),
 			cqrsflow.Deadline("remind_at", &lendingv1.Remind{}, cqrsflow.FiringTime)),
 		reactor.Part(saga),

@@ -218,6 +218,10 @@ func (r *replay) compare(t *task, controlResult, candidateResult *result) {
 		r.tally.differences.add(key, r.cfg.Examples, newExample)
 	}
 
+	if !same {
+		r.noteConsequences(t, controlResult, candidateResult)
+	}
+
 	r.tally.variants[control].add(controlResult, newExample)
 	r.tally.variants[candidate].add(candidateResult, newExample)
 	r.addToMetrics(t, controlResult, candidateResult)
@@ -306,6 +310,8 @@ func (r *replay) newExample(t *task, controlResult, candidateResult *result) Exa
 
 	command := &t.command[control]
 	return Example{
+		Aggregate:     command.Aggregate,
+		CommandType:   command.Type,
 		Stream:        t.entry.stream,
 		Version:       command.Version,
 		CommandID:     command.ID,

@@ -15,9 +15,9 @@ func chooseStreams(
 	ctx context.Context, cfg *Config, topics *logs, onRead func(int64),
 ) (map[event.StreamKey]bool, error) {
 	chosen := selection{selected: map[event.StreamKey]bool{}}
-	withoutEvents := &logs{client: topics.client, commands: topics.commands, outcomes: topics.outcomes}
+	withoutEvents := &logs{typ: topics.typ, client: topics.client, commands: topics.commands, outcomes: topics.outcomes}
 	for partition := range topics.commands {
-		commands := openJoin(ctx, cfg, withoutEvents, partition, onRead)
+		commands := openJoin(ctx, cfg.Cipher, withoutEvents, partition, onRead)
 		err := chosen.offerAll(ctx, cfg, commands)
 		commands.close()
 		if err != nil {

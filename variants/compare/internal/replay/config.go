@@ -17,11 +17,12 @@ import (
 
 // The defaults and limits of Config.
 const (
-	defaultExamples   = 3
-	defaultSamples    = 1_000
-	defaultStateBytes = 48 << 20
-	defaultEventBytes = 900 << 10
-	defaultWorkers    = 2
+	defaultExamples        = 3
+	defaultSamples         = 1_000
+	defaultStateBytes      = 48 << 20
+	defaultWholeStateBytes = 256 << 20
+	defaultEventBytes      = 900 << 10
+	defaultWorkers         = 2
 
 	examplesLimit = 100
 	minStateBytes = 1 << 20
@@ -56,6 +57,10 @@ type Config struct {
 	// Diverge makes each variant continue from the state that results from its own decisions. By default, every command
 	// is decided on the state that the stream had when the command was originally decided.
 	Diverge bool
+	// App is the application of Type. With Whole, its reactors and deadlines run, and each variant continues from its
+	// own decisions. Streams, Diverge, Ignore, Samples and Workers then have no effect.
+	App   Application
+	Whole bool
 	// Ignore names the fields of events whose differences do not count. A name is a path of protobuf or JSON names,
 	// such as "lines.unit_price". It applies to all event types of Log that have the path, unless it begins with the
 	// short or full name of an event type, as in "OrderPaid.shipping". States and metrics use the complete events.
@@ -68,8 +73,8 @@ type Config struct {
 	Examples int
 	// Samples is the number of decisions to measure the speed with (default 1,000, at least 1).
 	Samples int
-	// StateBytes is the approximate memory for states (default 48 MiB, at least 1 MiB). Other states are kept in a
-	// temporary folder.
+	// StateBytes is the approximate memory for states (default 48 MiB, or 256 MiB with Whole; at least 1 MiB). Other
+	// states are kept in a temporary folder.
 	StateBytes int64
 	// EventBytes is the maximum size of an event's body. The default is 900 KiB, like the processor's.
 	EventBytes int
@@ -96,6 +101,10 @@ func (c Config) withDefaults() (Config, error) {
 	c.Budget = cmp.Or(c.Budget, time.Second)
 	c.Examples = cmp.Or(c.Examples, defaultExamples)
 	c.Samples = cmp.Or(c.Samples, defaultSamples)
+	if c.Whole {
+		c.StateBytes = cmp.Or(c.StateBytes, defaultWholeStateBytes)
+	}
+
 	c.StateBytes = cmp.Or(c.StateBytes, defaultStateBytes)
 	c.EventBytes = cmp.Or(c.EventBytes, defaultEventBytes)
 	c.Workers = cmp.Or(c.Workers, defaultWorkers)

@@ -3,6 +3,7 @@ package replay
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -45,18 +46,32 @@ type Difference struct {
 
 // Example is a command that is decided differently.
 type Example struct {
-	Stream    event.StreamKey `json:"stream"`
-	Version   event.Version   `json:"version"` // before the command
-	CommandID string          `json:"commandId"`
-	Partition int32           `json:"partition"`
-	Offset    int64           `json:"offset"`
-	Time      string          `json:"time"` // when it was decided
+	Aggregate   string          `json:"aggregate"`
+	CommandType string          `json:"commandType"`
+	Stream      event.StreamKey `json:"stream"`
+	Version     event.Version   `json:"version"` // before the command
+	CommandID   string          `json:"commandId"`
+	Partition   int32           `json:"partition"`
+	Offset      int64           `json:"offset"` // or notInLog
+	Time        string          `json:"time"`   // when it was decided
 	// EffectiveTime is the command's own time. It equals Time if the command has none.
 	EffectiveTime string `json:"effectiveTime"`
 	// Command is the body. It is nil if the log has personal data, and so are the bodies of the events.
 	Command   json.RawMessage `json:"command,omitempty"`
 	Control   ExampleDecision `json:"control"`
 	Candidate ExampleDecision `json:"candidate"`
+}
+
+// notInLog is the offset of a command that a reactor or a deadline has sent in the replay.
+const notInLog = -1
+
+// Source says where the command comes from.
+func (e Example) Source() string {
+	if e.Offset == notInLog {
+		return trimPackages(e.CommandType) + " to the " + e.Aggregate + ", from a reactor or a deadline"
+	}
+
+	return fmt.Sprintf("command %s, partition %d offset %d", e.CommandID, e.Partition, e.Offset)
 }
 
 // Times returns the time of the decision, and the effective time if it differs.

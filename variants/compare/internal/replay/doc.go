@@ -22,4 +22,9 @@
 //
 // A rejected transaction does not record the variants of its steps. So the control need not repeat the live decision of
 // a transaction whose other streams have been assigned.
+//
+// With Config.Whole, the same joins are merged into one timeline (timeline.go). One goroutine replays its commands from
+// outside in two runtimes, which send the commands of reactors and deadlines themselves (whole.go, clock.go). The
+// runtimes advance in lockstep, one saga at a time, so that each difference can be traced to its first decision
+// (step.go). Their states are stored beside those of the log (worlds.go).
 package replay

@@ -45,7 +45,7 @@ type result struct {
 	events []encodedEvent
 	// unstable reports that the decision was different when it was repeated.
 	unstable bool
-	// after contains the states that result from the decision. It is set only with Config.Diverge.
+	// after contains the states that result from the decision. It is set only with task.needsStates.
 	after map[event.StreamKey]aggregates.Snapshot
 }
 
@@ -78,7 +78,7 @@ type task struct {
 	state   [2]any
 	// tx is set if the command is a transaction.
 	tx *transaction
-	// needsStates reports that the resulting states are needed, because the variants diverge.
+	// needsStates reports that the resulting states are needed, because the variants diverge, or for deadlines.
 	needsStates bool
 	// live is the live decision, and assignment is the experiment assignment under which it was made.
 	live       result

@@ -188,11 +188,13 @@ func trimPackages(typ string) string {
 // determinismSummary returns the first sentence of the report, which states whether the report can be relied on.
 func (r *Report) determinismSummary() string {
 	switch determinism := &r.Determinism; {
+	case r.Whole != nil && (r.Commands > 0 || r.Versions[control].Accepted > 0):
+		return r.reproductionSummary()
 	case r.Versions[control].Nondeterministic > 0:
 		return fmt.Sprintf("%s is NOT deterministic: %s decisions came out differently when they were repeated. "+
 			"Nothing below can be relied on.",
 			r.Control, formatCount(r.Versions[control].Nondeterministic))
-	case determinism.Differ > 0:
+	case determinism.Differ > 0 && r.Whole == nil:
 		return fmt.Sprintf("%s does NOT repeat its live decisions: %s of %s came out differently in the replay. "+
 			"Either a release has changed its handlers since, or they depend on more than the command and the state, "+
 			"such as a clock. Nothing below can be relied on. To evaluate a change, put it into a new variant. To "+
@@ -242,6 +244,10 @@ func (r *Report) warnings() (out []string) {
 			warn("%s is NOT deterministic: %s decisions came out differently when they were repeated.",
 				variant.Name, formatCount(variant.Nondeterministic))
 		}
+	}
+
+	if r.Whole != nil {
+		out = append(out, r.Whole.warnings(r.Control, r.Candidate)...)
 	}
 
 	if r.Determinism.Unattributed > 0 {

@@ -40,9 +40,9 @@ type join struct {
 }
 
 // openJoin opens the topics of a partition. The caller must close the join.
-func openJoin(ctx context.Context, cfg *Config, topics *logs, partition int32, onRead func(int64)) *join {
-	j := &join{aggregate: cfg.Log.Name, cipher: cfg.Cipher, firstCommand: topics.commands[partition].From}
-	if recovery := topics.recoveries.Of(cfg.Log.Name, partition); recovery != nil && recovery.Commands != nil {
+func openJoin(ctx context.Context, cipher personal.Cipher, topics *logs, partition int32, onRead func(int64)) *join {
+	j := &join{aggregate: topics.typ.Name, cipher: cipher, firstCommand: topics.commands[partition].From}
+	if recovery := topics.recoveries.Of(topics.typ.Name, partition); recovery != nil && recovery.Commands != nil {
 		j.lostBefore = recovery.Commands.Events
 	}
 

@@ -13,6 +13,8 @@ type Metric struct {
 	// Name is lower case, such as "revenue". Title is shown in reports.
 	Name  string
 	Title string
+	// Aggregate is the type whose decisions count with Config.Whole. If it is empty, all commands from outside count.
+	Aggregate string
 	// Unit is shown in reports, such as "USD". It is empty for plain numbers.
 	Unit string
 	// Rate means that the metric is the sum of values divided by the sum of units. Otherwise it is the sum of values.

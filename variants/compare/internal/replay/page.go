@@ -1,7 +1,7 @@
 package replay
 
 import (
-	_ "embed"
+	"embed"
 	"encoding/json"
 	"html/template"
 	"io"
@@ -10,11 +10,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/svgchart"
 )
 
-//go:embed page.html
-var pageText string
+//go:embed *.html
+var templates embed.FS
 
-// page is the template of the HTML report.
-var page = template.Must(template.New("page").Funcs(template.FuncMap{
+// pages contains the templates of the HTML reports.
+var pages = template.Must(template.New("").Funcs(template.FuncMap{
 	"style":   svgchart.Style,
 	"count":   formatCount,
 	"percent": formatPercent,
@@ -37,7 +37,7 @@ var page = template.Must(template.New("page").Funcs(template.FuncMap{
 		b, _ := json.MarshalIndent(v, "", "  ") // a value that was just decoded can always be encoded
 		return string(b)
 	},
-}).Parse(pageText))
+}).ParseFS(templates, "*.html"))
 
 // HTML writes the report as a self-contained page, without scripts or other files.
 func (r *Report) HTML(w io.Writer) error {
@@ -50,17 +50,26 @@ func (r *Report) HTML(w io.Writer) error {
 		Decisions:          r.decisionsChart(),
 	}
 
+	if r.Consequences != nil {
+		data.Incomplete = r.Consequences.summary(r.Aggregate)
+	}
+
 	var estimates []svgchart.Estimate
 	for i := range r.Metrics {
 		metric := &r.Metrics[i]
 		data.Effects = append(data.Effects, effectView{
-			Title:     metric.Title,
-			Control:   metric.formatAmount(metric.Control),
-			Candidate: metric.formatAmount(metric.Candidate),
-			Change:    metric.formatChange(metric.Difference.Value),
-			Relative:  metric.formatRelative(),
-			Interval:  metric.formatInterval(),
+			Title:      metric.Title,
+			Control:    metric.formatAmount(metric.Control),
+			Candidate:  metric.formatAmount(metric.Candidate),
+			Change:     metric.formatChange(metric.Difference.Value),
+			Relative:   metric.formatRelative(),
+			Interval:   metric.formatInterval(),
+			WithBefore: metric.formatWithBefore(r.Control, r.Candidate),
 		})
+		if metric.variesByMonth() {
+			data.Effects[i].addMonths(metric, r.Control, r.Candidate)
+		}
+
 		if metric.Relative != nil {
 			estimates = append(estimates, svgchart.Estimate{
 				Label: metric.Title,
@@ -70,6 +79,10 @@ func (r *Report) HTML(w io.Writer) error {
 				Text:  formatSignedPercent(metric.Relative.Value),
 			})
 		}
+	}
+
+	if r.Whole != nil {
+		return pages.ExecuteTemplate(w, "whole.html", data)
 	}
 
 	const estimatesTitle = "The difference between the candidate and the control in each metric, with 95 % intervals"
@@ -83,7 +96,7 @@ func (r *Report) HTML(w io.Writer) error {
 		data.Ratios = svgchart.Histogram(title, r.Speed.Ratios, equalSpeed, formatRatio)
 	}
 
-	return page.Execute(w, data)
+	return pages.ExecuteTemplate(w, "page.html", data)
 }
 
 // decisionsChart draws one bar for the equal decisions, and one bar for each kind of difference.
@@ -113,6 +126,7 @@ func (r *Report) decisionsChart() template.HTML {
 // view is the data of the page.
 type view struct {
 	*Report
+	Incomplete              string
 	DeterminismSummary      string
 	Warnings                []string
 	AgreeShare, DifferShare string
@@ -129,7 +143,42 @@ type exampleView struct {
 }
 
 // effectView is a row of the table of metrics, with its numbers already formatted.
-type effectView struct{ Title, Control, Candidate, Change, Relative, Interval string }
+type effectView struct {
+	Title, Control, Candidate, Change, Relative, Interval, WithBefore string
+	// Months has a row for each month, and Chart draws them.
+	Months []effectView
+	Chart  template.HTML
+}
+
+func (v *effectView) addMonths(metric *Effect, controlName, candidateName string) {
+	var columns []svgchart.Bar
+	for _, month := range metric.Months {
+		row := effectView{
+			Title:     month.Month,
+			Control:   metric.formatAmount(month.Control),
+			Candidate: metric.formatAmount(month.Candidate),
+			Change:    metric.formatChange(month.Candidate - month.Control),
+		}
+		v.Months = append(v.Months, row)
+		columns = append(columns,
+			svgchart.Bar{Label: row.Title, Value: month.Control, Text: controlName + " " + row.Control, Class: "same"},
+			svgchart.Bar{Label: row.Title, Value: month.Candidate, Text: candidateName + " " + row.Candidate})
+	}
+
+	v.Chart = svgchart.Columns(metric.Title+" in each month, under both variants", columns, metric.formatAmount)
+}
+
+// Scope says what a comparison of the whole application has replayed.
+func (v view) Scope() string { return v.Whole.scope() }
+
+// StreamsDiffer counts the streams whose final states differ.
+func (v view) StreamsDiffer() (count int64) {
+	for _, final := range v.Whole.Streams {
+		count += final.Differ
+	}
+
+	return count
+}
 
 // SkipReasons returns the reasons why commands were not compared.
 func (v view) SkipReasons() []string { return v.skipReasons() }

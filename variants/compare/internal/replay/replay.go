@@ -25,6 +25,9 @@ const batchSize = 512
 // of entry.broken for a stream with an erased event, because the states that were live cannot be computed any more.
 const reasonErased = "erased"
 
+// reasonUnreadable is the key of Report.Skipped for commands that can no longer be decoded.
+const reasonUnreadable = "unreadable"
+
 // replay compares the variants on one partition. It is not safe for concurrent use.
 type replay struct {
 	cfg        *Config
@@ -252,22 +255,12 @@ func (r *replay) newTask(rec *recordedCommand, at commandTimes) (built task, ski
 
 	command, contentType, err := record.ParseCommand(rec.command, r.cfg.Log.Name, r.cfg.Log.Members != nil, &r.names)
 	if err != nil {
-		return built, "unreadable", nil //nolint:nilerr // the format must have changed since it was decided
+		return built, reasonUnreadable, nil //nolint:nilerr // the format must have changed since it was decided
 	}
 
-	body, err := usercode.CatchResult(func() (any, error) {
-		typ := r.cfg.Log.Member(command.Aggregate)
-		body, err := typ.Codec.DecodeCommand(command.Type, contentType, rec.command.Value)
-		if message, ok := body.(proto.Message); ok {
-			if field := codec.UnknownField(message); field != "" {
-				return nil, fmt.Errorf("%w %s", wire.ErrUnknownField, field)
-			}
-		}
-
-		return body, err
-	})
+	body, err := decodeCommand(r.cfg.Log, &command, contentType, rec.command.Value)
 	if err != nil {
-		return built, "unreadable", nil //nolint:nilerr // as above
+		return built, reasonUnreadable, nil //nolint:nilerr // as above
 	}
 
 	stream, err := r.states.get(command.Address().Key())
@@ -292,11 +285,9 @@ func (r *replay) newTask(rec *recordedCommand, at commandTimes) (built task, ski
 		}
 	}
 
-	command.Time = at.effective
-	command.RecordedTime = at.decided
-	command.Principal = rec.principal()
-	command.Auth = ""
-	built = task{entry: stream, body: body, needsStates: r.cfg.Diverge, offset: rec.command.Offset}
+	rec.complete(&command, at)
+	needsStates := r.cfg.Diverge || r.cfg.App.hasDeadlines(r.cfg.Log.Name)
+	built = task{entry: stream, body: body, needsStates: needsStates, offset: rec.command.Offset}
 	for i := range built.command {
 		snapshot := stream.snapshot(i)
 		command.Version = snapshot.Version
@@ -330,13 +321,30 @@ func (r *replay) newTask(rec *recordedCommand, at commandTimes) (built task, ski
 	return built, "", nil
 }
 
-// principal returns the principal that the processor had verified.
-func (rec *recordedCommand) principal() string {
-	if rec.outcome != nil {
-		return rec.outcome.Principal
-	}
+// decodeCommand returns the body of a command to a log. It fails if the program lacks one of its fields.
+func decodeCommand(log *aggregates.Type, command *wire.Command, contentType string, data []byte) (any, error) {
+	return usercode.CatchResult(func() (any, error) {
+		body, err := log.Member(command.Aggregate).Codec.DecodeCommand(command.Type, contentType, data)
+		if message, ok := body.(proto.Message); ok {
+			if field := codec.UnknownField(message); field != "" {
+				return nil, fmt.Errorf("%w %s", wire.ErrUnknownField, field)
+			}
+		}
 
-	return rec.events[0].Principal
+		return body, err
+	})
+}
+
+// complete gives a command the times and the principal with which the processor has decided it.
+func (rec *recordedCommand) complete(command *wire.Command, at commandTimes) {
+	command.Time = at.effective
+	command.RecordedTime = at.decided
+	command.Auth = ""
+	if rec.outcome != nil {
+		command.Principal = rec.outcome.Principal
+	} else {
+		command.Principal = rec.events[0].Principal
+	}
 }
 
 // fold applies a recorded event to its stream, under both variants.

@@ -14,8 +14,12 @@ type Report struct {
 	Aggregate string `json:"aggregate"`
 	Control   string `json:"control"`
 	Candidate string `json:"candidate"`
-	// Mode is "live" if each command was decided on the state that was live, or "diverge".
+	// Mode is "live" if each command was decided on the state that was live, "diverge" or "whole".
 	Mode string `json:"mode"`
+	// Consequences is nil unless differing decisions affect reactors or deadlines that have not run.
+	Consequences *Consequences `json:"consequences,omitempty"`
+	// Whole is nil in other modes.
+	Whole *Whole `json:"whole,omitempty"`
 	// Commands is the number of commands that were compared, which is Agree + Differ.
 	Commands int64 `json:"commands"`
 	Agree    int64 `json:"agree"`
@@ -96,6 +100,9 @@ type Effect struct {
 	Relative *stats.Interval `json:"relative"`
 	// Note explains why there is no interval. It is empty if there is an interval.
 	Note string `json:"note,omitempty"`
+	// Months, and the total of the events Before the range, exist only in the mode "whole".
+	Months []Month `json:"months,omitempty"`
+	Before float64 `json:"before,omitempty"`
 }
 
 // Range describes which part of the requested history was compared.
@@ -172,10 +179,6 @@ func newReport(cfg *Config, ignored ignoredFields, totals *tally) *Report {
 	}
 
 	report.Metrics = []Effect{}
-	for i, metric := range cfg.Metrics {
-		report.Metrics = append(report.Metrics, newEffect(metric, totals.metrics[i], totals.streams))
-	}
-
 	report.Range = Range{
 		From:           timeOrNil(cfg.From),
 		To:             timeOrNil(cfg.To),

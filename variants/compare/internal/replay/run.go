@@ -22,8 +22,23 @@ import (
 // progressInterval is the number of records between two calls of Config.Progress.
 const progressInterval = 1024
 
+// progress counts the offsets that have been read. Its method add is safe for concurrent use.
+type progress struct {
+	report func(done, total int64)
+	total  int64
+	done   atomic.Int64
+}
+
+func (p *progress) add(n int64) {
+	now := p.done.Add(n)
+	if crossedInterval := now/progressInterval != (now-n)/progressInterval; crossedInterval {
+		p.report(now, p.total)
+	}
+}
+
 // logs contains the partitions of the three topics, with their offsets when the comparison began.
 type logs struct {
+	typ                        *aggregates.Type
 	client                     *kgo.Client
 	commands, outcomes, events map[int32]partitionlog.Span
 	// recoveries describe the partitions that have lost data, and the offsets at which they continue.
@@ -53,7 +68,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	}
 	defer client.Close()
 
-	topics, err := openLogs(ctx, client, &cfg)
+	topics, err := openLogs(ctx, client, cfg.Prefix, cfg.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -62,19 +77,16 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 
-	var total, done atomic.Int64
-	total.Add(countOffsets(topics.commands, topics.outcomes, topics.events))
-	onRead := func(n int64) {
-		now := done.Add(n)
-		crossedInterval := now/progressInterval != (now-n)/progressInterval
-		if crossedInterval {
-			cfg.Progress(now, total.Load())
-		}
+	if cfg.Whole {
+		return runWhole(ctx, &cfg, client)
 	}
+
+	read := &progress{report: cfg.Progress, total: countOffsets(topics.commands, topics.outcomes, topics.events)}
+	onRead := read.add
 	var chosen map[event.StreamKey]bool
 	if cfg.Streams > 0 {
 		// Choosing the streams reads the commands and the outcomes one more time.
-		total.Add(countOffsets(topics.commands, topics.outcomes))
+		read.total += countOffsets(topics.commands, topics.outcomes)
 		if chosen, err = chooseStreams(ctx, &cfg, topics, onRead); err != nil {
 			return nil, err
 		}
@@ -117,11 +129,18 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	}
 
 	report := newReport(&cfg, ignored, all)
+	report.Consequences = consequencesOf(&cfg, all)
+	if report.Consequences == nil || !report.Consequences.ChangeTotals {
+		for i, metric := range cfg.Metrics {
+			report.Metrics = append(report.Metrics, newEffect(metric, all.metrics[i], all.streams))
+		}
+	}
+
 	if !excluded[control].Load() && !excluded[candidate].Load() {
 		report.Speed = measureSpeed(ctx, &cfg, variants, samples.samples)
 	}
 
-	cfg.Progress(total.Load(), total.Load())
+	cfg.Progress(read.total, read.total)
 	return report, ctx.Err()
 }
 
@@ -144,7 +163,7 @@ func (r *replay) runPartition(
 	excluded *[2]atomic.Bool,
 	onRead func(int64),
 ) (err error) {
-	r.join = openJoin(ctx, r.cfg, topics, r.partition, onRead)
+	r.join = openJoin(ctx, r.cfg.Cipher, topics, r.partition, onRead)
 	defer r.join.close()
 
 	for i := range r.evaluators {
@@ -158,10 +177,10 @@ func (r *replay) runPartition(
 // openLogs reads the offsets of the topics. It reads the end of the outcomes topic first, so that the events of all
 // these outcomes are before the end that it then reads for the events topic. The exception is a Kafka transaction that
 // is being committed at that moment (see recordedCommand.incomplete).
-func openLogs(ctx context.Context, client *kgo.Client, cfg *Config) (*logs, error) {
+func openLogs(ctx context.Context, client *kgo.Client, prefix string, log *aggregates.Type) (*logs, error) {
 	admin := kadm.NewClient(client)
-	topics := topology.TopicsOf(cfg.Prefix, cfg.Log.Name)
-	out := &logs{client: client}
+	topics := topology.TopicsOf(prefix, log.Name)
+	out := &logs{typ: log, client: client}
 	var err error
 	if out.outcomes, err = listSpans(ctx, admin, topics.Outcomes); err != nil {
 		return nil, err
@@ -175,7 +194,7 @@ func openLogs(ctx context.Context, client *kgo.Client, cfg *Config) (*logs, erro
 		return nil, err
 	}
 
-	if out.recoveries, err = topology.ReadRecoveries(ctx, client, cfg.Prefix); err != nil {
+	if out.recoveries, err = topology.ReadRecoveries(ctx, client, prefix); err != nil {
 		return nil, err
 	}
 
@@ -185,7 +204,7 @@ func openLogs(ctx context.Context, client *kgo.Client, cfg *Config) (*logs, erro
 			topics.Commands, topics.Events, topics.Outcomes, len(out.commands), len(out.events), len(out.outcomes))
 	}
 
-	out.skipLostCommands(cfg.Log.Name)
+	out.skipLostCommands(log.Name)
 	return out, nil
 }
 

@@ -1,17 +1,11 @@
 package replay
 
 import (
-	"bytes"
 	"container/list"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
-	"os"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
@@ -66,9 +60,7 @@ type states struct {
 	entries map[event.StreamKey]*list.Element
 	order   list.List // front: most recently used
 
-	// dir and db are the temporary folder and its database. They are created when the first entry leaves memory.
-	dir     string
-	db      *pebble.DB
+	tempDB
 	scratch []byte // a buffer that is reused for encoding
 }
 
@@ -76,7 +68,11 @@ type states struct {
 const entryOverhead = 400
 
 func newStates(t *aggregates.Type, metrics int, limit int64) *states {
-	return &states{typ: t, metrics: metrics, limit: int(limit), entries: map[event.StreamKey]*list.Element{}}
+	const bufferBytes = 2 << 20 // There is one database for each partition.
+	return &states{
+		typ: t, metrics: metrics, limit: int(limit), entries: map[event.StreamKey]*list.Element{},
+		tempDB: tempDB{bufferBytes: bufferBytes},
+	}
 }
 
 // get returns the entry of a stream, or a new one if there is none.
@@ -105,20 +101,12 @@ func (s *states) get(id event.StreamKey) (*entry, error) {
 
 // load fills e from the temporary database, and reports whether the stream was stored there.
 func (s *states) load(e *entry) (found bool, err error) {
-	if s.db == nil {
-		return false, nil
-	}
-
-	value, closer, err := s.db.Get([]byte(e.stream))
-	if errors.Is(err, pebble.ErrNotFound) {
-		return false, nil
-	}
-	if err != nil {
+	value, err := s.tempDB.get([]byte(e.stream))
+	if value == nil || err != nil {
 		return false, err
 	}
 
-	decodeErr := s.decode(bytes.Clone(value), e) // value is valid only until closer is closed
-	return true, errors.Join(decodeErr, closer.Close())
+	return true, s.decode(value, e)
 }
 
 // decodedSizeFactor is the ratio of the memory that an event takes in a state to its encoded size. It was measured
@@ -149,36 +137,13 @@ func (s *states) trim() error {
 	return nil
 }
 
-// spill writes an entry to the temporary database, which it creates on first use.
+// spill writes an entry to the temporary database.
 func (s *states) spill(stream *entry) (err error) {
-	if s.db == nil {
-		if s.dir, err = os.MkdirTemp("", "cqrsflow-compare-"); err != nil {
-			return err
-		}
-
-		// There is one database for each partition, so its buffers are small.
-		const (
-			cacheBytes      = 4 << 20
-			memTableBytes   = 2 << 20
-			bloomBitsPerKey = 10
-		)
-		cache := pebble.NewCache(cacheBytes)
-		defer cache.Unref()
-		opts := &pebble.Options{Cache: cache, DisableWAL: true, MemTableSize: memTableBytes, Logger: silentLogger{}}
-		for i := range opts.Levels {
-			opts.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
-		}
-
-		if s.db, err = pebble.Open(s.dir, opts); err != nil {
-			return err
-		}
-	}
-
 	if s.scratch, err = s.encode(s.scratch[:0], stream); err != nil {
 		return err
 	}
 
-	return s.db.Set([]byte(stream.stream), s.scratch, pebble.NoSync)
+	return s.set([]byte(stream.stream), s.scratch)
 }
 
 // The flags in the first byte of an encoded entry.
@@ -215,15 +180,12 @@ func (s *states) encode(buf []byte, stream *entry) ([]byte, error) {
 	buf = append(buf, flags)
 	for i := range stream.snapshotCount() {
 		snap := &stream.snapshots[i]
-		buf = binary.AppendUvarint(buf, uint64(snap.Version))
-		buf = binary.AppendVarint(buf, snap.RecordedTime.UnixMicro())
 		data, err := stream.typ.Codec.EncodeState(nil, snap.State)
 		if err != nil {
 			return buf, err
 		}
 
-		buf = binary.AppendUvarint(buf, uint64(len(data)))
-		buf = append(buf, data...)
+		buf = appendSnapshot(buf, *snap, data)
 	}
 
 	for i := range stream.sums {
@@ -248,25 +210,14 @@ func (s *states) decode(buf []byte, stream *entry) error {
 	stream.assigned = flags&flagAssigned != 0
 	stream.split = flags&flagSplit != 0
 	for i := range stream.snapshotCount() {
-		version, n := binary.Uvarint(buf)
-		buf = buf[n:]
-		micros, n := binary.Varint(buf)
-		buf = buf[n:]
-		size, n := binary.Uvarint(buf)
-		buf = buf[n:]
-
-		state, err := stream.typ.Codec.DecodeState(buf[:size:size])
-		if err != nil {
+		var state []byte
+		var err error
+		stream.snapshots[i], state, buf = cutSnapshot(buf)
+		if stream.snapshots[i].State, err = stream.typ.Codec.DecodeState(state); err != nil {
 			return err
 		}
 
-		stream.snapshots[i] = aggregates.Snapshot{State: state, Version: event.Version(version)}
-		if version > 0 {
-			stream.snapshots[i].RecordedTime = time.UnixMicro(micros).UTC()
-		}
-
-		stream.bytes += decodedSizeFactor * int(size)
-		buf = buf[size:]
+		stream.bytes += decodedSizeFactor * len(state)
 	}
 
 	if flags&flagSums != 0 {
@@ -282,20 +233,27 @@ func (s *states) decode(buf []byte, stream *entry) error {
 	return nil
 }
 
-// close closes the temporary database and deletes its folder.
-func (s *states) close() error {
-	if s.db == nil {
-		return os.RemoveAll(s.dir) // does nothing if there is no folder
-	}
-
-	return errors.Join(s.db.Close(), os.RemoveAll(s.dir))
+// appendSnapshot appends the version and the recorded time of a snapshot, and an encoded state.
+func appendSnapshot(buf []byte, snapshot aggregates.Snapshot, state []byte) []byte {
+	buf = binary.AppendUvarint(buf, uint64(snapshot.Version))
+	buf = binary.AppendVarint(buf, snapshot.RecordedTime.UnixMicro())
+	buf = binary.AppendUvarint(buf, uint64(len(state)))
+	return append(buf, state...)
 }
 
-// silentLogger is a logger for Pebble that ignores everything but fatal errors.
-type silentLogger struct{}
+// cutSnapshot reverses appendSnapshot. The snapshot has no State.
+func cutSnapshot(buf []byte) (snapshot aggregates.Snapshot, state, rest []byte) {
+	version, n := binary.Uvarint(buf)
+	buf = buf[n:]
+	micros, n := binary.Varint(buf)
+	buf = buf[n:]
+	size, n := binary.Uvarint(buf)
+	buf = buf[n:]
 
-func (silentLogger) Infof(string, ...any)  {}
-func (silentLogger) Errorf(string, ...any) {}
-func (silentLogger) Fatalf(format string, args ...any) {
-	panic("temporary states: " + fmt.Sprintf(format, args...))
+	snapshot.Version = event.Version(version)
+	if version > 0 {
+		snapshot.RecordedTime = time.UnixMicro(micros).UTC()
+	}
+
+	return snapshot, buf[:size:size], buf[size:]
 }

@@ -23,6 +23,13 @@ func (r *Report) Table(w io.Writer) error {
 		fmt.Fprint(w, ", each variant continuing from its own decisions")
 	}
 
+	if r.Whole != nil {
+		fmt.Fprintf(w, "\n%s", r.Whole.scope())
+	}
+	if r.Consequences != nil {
+		fmt.Fprintf(w, "\n\n%s", r.Consequences.summary(r.Aggregate))
+	}
+
 	fmt.Fprintf(w, "\n\n%s\n", r.determinismSummary())
 	for _, s := range r.warnings() {
 		fmt.Fprintln(w, s)
@@ -36,17 +43,17 @@ func (r *Report) Table(w io.Writer) error {
 		printExample(w, &e, "live", "replay")
 	}
 
-	if r.Commands > 0 {
-		if err := r.printNumbers(w); err != nil {
-			return err
-		}
+	var err error
+	switch {
+	case r.Whole != nil:
+		err = r.printWhole(w)
+	case r.Commands > 0:
+		err = r.printNumbers(w)
+		r.printExamples(w)
 	}
 
-	if len(r.Differences) > 0 {
-		fmt.Fprintln(w, "\nFor example:")
-		for i := range r.Differences {
-			printExample(w, &r.Differences[i].Examples[0], r.Control, r.Candidate)
-		}
+	if err != nil {
+		return err
 	}
 
 	for _, key := range r.skipReasons() {
@@ -69,22 +76,36 @@ func (r *Report) Table(w io.Writer) error {
 	return nil
 }
 
+func (r *Report) printExamples(w io.Writer) {
+	if len(r.Differences) > 0 {
+		fmt.Fprintln(w, "\nFor example:")
+	}
+
+	for i := range r.Differences {
+		printExample(w, &r.Differences[i].Examples[0], r.Control, r.Candidate)
+	}
+}
+
+func (r *Report) printDifferences(tw *tabwriter.Writer, title string) {
+	if len(r.Differences) > 0 {
+		fmt.Fprintf(tw, "\n%s\tCOMMAND\t%s\t%s\tCOMMANDS\tSHARE\n", title, r.Control, r.Candidate)
+	}
+
+	for i := range r.Differences {
+		difference := &r.Differences[i]
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", kindLabels[difference.Kind], trimPackages(difference.Command),
+			trimPackages(difference.Control),
+			trimPackages(difference.Candidate), formatCount(difference.Count), formatPercent(difference.Share))
+	}
+}
+
 // printNumbers prints the tables of differences, metrics and speed.
 func (r *Report) printNumbers(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(tw, "\nagree\t%s\t%s\ndiffer\t%s\t%s\n", formatCount(r.Agree),
 		formatPercent(share(r.Agree, r.Commands)),
 		formatCount(r.Differ), formatPercent(share(r.Differ, r.Commands)))
-	if len(r.Differences) > 0 {
-		fmt.Fprintf(tw, "\nDIFFERENCE\tCOMMAND\t%s\t%s\tCOMMANDS\tSHARE\n", r.Control, r.Candidate)
-		for i := range r.Differences {
-			difference := &r.Differences[i]
-			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", kindLabels[difference.Kind], trimPackages(difference.Command),
-				trimPackages(difference.Control),
-				trimPackages(difference.Candidate), formatCount(difference.Count), formatPercent(difference.Share))
-		}
-	}
-
+	r.printDifferences(tw, "DIFFERENCE")
 	if len(r.Metrics) > 0 {
 		fmt.Fprintf(tw, "\nMETRIC\t%s\t%s\tDIFFERENCE\t\t95 %% INTERVAL, BY STREAM\n", r.Control, r.Candidate)
 		for i := range r.Metrics {
@@ -119,8 +140,7 @@ func (r *Report) printNumbers(w io.Writer) error {
 
 // printExample prints a command and its two decisions, each after its label.
 func printExample(w io.Writer, example *Example, controlLabel, candidateLabel string) {
-	fmt.Fprintf(w, "  %s at version %d, %s (command %s, partition %d offset %d)\n",
-		example.Stream, example.Version, example.Times(), example.CommandID, example.Partition, example.Offset)
+	fmt.Fprintf(w, "  %s at version %d, %s (%s)\n", example.Stream, example.Version, example.Times(), example.Source())
 	if len(example.Command) > len("{}") {
 		fmt.Fprintf(w, "    command: %s\n", example.Command)
 	}

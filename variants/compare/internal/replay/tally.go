@@ -2,6 +2,7 @@ package replay
 
 import (
 	"cmp"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -47,6 +48,8 @@ type tally struct {
 	decided, effective period
 	// folded is the number of events that were applied to states.
 	folded int64
+	// reactors and deadlines contain those that differing decisions would affect, by name.
+	reactors, deadlines map[string]bool
 }
 
 // variantTally counts the decisions of one variant. A decision is unstable if it was different when it was repeated,
@@ -91,7 +94,10 @@ func (v *variantTally) merge(other *variantTally) {
 }
 
 func newTally(metrics int) *tally {
-	return &tally{differences: differences{}, metrics: make([]stats.Sums, metrics), skipped: map[string]int64{}}
+	return &tally{
+		differences: differences{}, metrics: make([]stats.Sums, metrics), skipped: map[string]int64{},
+		reactors: map[string]bool{}, deadlines: map[string]bool{},
+	}
 }
 
 // merge adds the tally of another partition.
@@ -131,6 +137,8 @@ func (t *tally) merge(other *tally, maxExamples int) {
 	t.decided.merge(other.decided)
 	t.effective.merge(other.effective)
 	t.folded += other.folded
+	maps.Copy(t.reactors, other.reactors)
+	maps.Copy(t.deadlines, other.deadlines)
 }
 
 // period is the earliest and the latest of some times. Both are zero if there are none.
