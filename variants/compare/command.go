@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -66,6 +67,10 @@ func (c *compareCmd) Run(e *cmdline.Env) error {
 			"because they can contain personal data that has been erased.")
 	}
 
+	if c.Whole {
+		defer collectLessOften()()
+	}
+
 	bar := cmdline.NewDisplay(e.Stderr).Bar("replaying", 0)
 	defer bar.Abandon()
 	cfg.Progress = bar.Set
@@ -97,6 +102,18 @@ func (c *compareCmd) Run(e *cmdline.Env) error {
 	}
 
 	return nil
+}
+
+// collectLessOften lets the heap grow further between garbage collections, because a replay of the whole application
+// allocates much and keeps little. It returns a function that undoes that.
+func collectLessOften() (undo func()) {
+	const growthPercent, limitBytes = 800, 700 << 20
+	limit := debug.SetMemoryLimit(min(debug.SetMemoryLimit(-1), limitBytes))
+	percent := debug.SetGCPercent(growthPercent)
+	return func() {
+		debug.SetGCPercent(percent)
+		debug.SetMemoryLimit(limit)
+	}
 }
 
 // config returns the configuration from all flags except the settings.

@@ -76,7 +76,7 @@ func (s *Streams) validate(
 	case commandType.Step:
 		violation = event.Reject(wire.CodeStepOnly, "%s is only a step of transactions, and cannot be sent alone",
 			cmd.Type)
-	default:
+	case body != s.validated:
 		if rejection := typ.CheckBody(body, s.logs[typ.Name].Personal); rejection != nil {
 			violation = rejection
 		}

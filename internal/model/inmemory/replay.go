@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
 )
 
@@ -14,24 +15,32 @@ import (
 
 // Apply appends a recorded event to its stream, without waking the reactors. body is nil for a retired event.
 func (r *Runtime) Apply(e *event.Envelope, body any) {
-	r.timers.forgetCleared()
-	stream := e.Address()
-	snapshot := r.Load(stream)
+	snapshot := r.Load(e.Address())
 	snapshot.State = r.Type(e.Aggregate).Evolve(snapshot.State, body)
 	snapshot.Version++
 	snapshot.RecordedTime = e.RecordedTime
+	r.Adopt(e.Address(), snapshot)
+}
+
+// Adopt replaces a stream, and sets its deadlines.
+func (r *Runtime) Adopt(stream event.Address, snapshot aggregates.Snapshot) {
+	r.timers.forgetCleared()
 	r.Store(stream, snapshot)
 	r.setTimers(stream, snapshot.State)
 }
 
-// Replay decides a command at its recorded time, and runs its saga.
+// Replay decides a command at its recorded time, and runs its saga. The processor has validated its body.
 func (r *Runtime) Replay(cmd wire.Command, body proto.Message) {
 	r.timers.forgetCleared()
 	r.now = cmd.RecordedTime
 	r.command = cmd
+	r.validated = body
 	r.execute(&r.command, body)
 	r.runReactors()
 }
+
+// SetNow sets the recorded time, for a command whose results are adopted.
+func (r *Runtime) SetNow(now time.Time) { r.now = now }
 
 // Timer is a deadline of a stream, with its due time.
 type Timer struct {
@@ -85,6 +94,9 @@ func (r *Runtime) Fire(wanted Timer) {
 	r.fireTimer(t)
 	r.runReactors()
 }
+
+// HasDeadJobs reports whether TakeDeadJobs would return more than 0.
+func (r *Runtime) HasDeadJobs() bool { return len(r.deadJobs) > 0 }
 
 // TakeDeadJobs returns the number of the dead jobs of reactors, and frees their memory.
 func (r *Runtime) TakeDeadJobs() int {

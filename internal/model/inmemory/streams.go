@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
@@ -20,6 +22,8 @@ type Streams struct {
 	storage   Storage
 	// variantOf is Config.VariantOf.
 	variantOf func(*aggregates.Type, *wire.Command) string
+	// validated is a body that needs no validation, or nil.
+	validated proto.Message
 	// holders counts the streams that have a unique value.
 	holders map[uniqueValue]int
 }

@@ -109,7 +109,6 @@ func (c *clock) fireUntil(until time.Time, firstOf func(*inmemory.Runtime) (inme
 			break
 		}
 
-		w.step.begin(nil)
 		for _, runtime := range w.sides {
 			runtime.Fire(first)
 		}

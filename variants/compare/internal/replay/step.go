@@ -21,6 +21,46 @@ type step struct {
 	// past is nil for a deadline.
 	past      *pastDecision
 	decisions [2][]decided
+	// mayDiffer is true if a decision has depended on the variant, or on a stream that differs. stored contains the
+	// streams that the control has changed.
+	mayDiffer bool
+	stored    []event.Address
+}
+
+// worldStorage is the inmemory.Storage of the control or the candidate.
+type worldStorage struct {
+	*whole
+	side int
+}
+
+func (s worldStorage) Load(address event.Address) aggregates.Snapshot {
+	stream := s.worlds.get(address)
+	mayConflict := len(stream.typ.Unique) > 0 && s.tally.tainted > 0
+	s.step.mayDiffer = s.step.mayDiffer || stream.cause != 0 || mayConflict
+	return stream.snapshots[s.side]
+}
+
+func (s worldStorage) Store(address event.Address, snapshot aggregates.Snapshot) {
+	s.worlds.get(address).snapshots[s.side] = snapshot
+	if s.side == control && s.step.past != nil {
+		s.step.stored = append(s.step.stored, address)
+	}
+}
+
+// mayShareStep reports whether the candidate would repeat what the control has just done. A failed saga can block
+// a reactor under only one variant.
+func (w *whole) mayShareStep() bool {
+	hasDeadJobs := w.tally.deadJobs != [2]int64{} || w.sides[control].HasDeadJobs()
+	return len(w.step.decisions[control]) > 0 && !w.step.mayDiffer && !hasDeadJobs
+}
+
+// shareStep gives the candidate the results of the control.
+func (w *whole) shareStep() {
+	w.step.decisions[candidate] = append(w.step.decisions[candidate], w.step.decisions[control]...)
+	w.sides[candidate].SetNow(w.step.past.at.decided)
+	for _, address := range w.step.stored {
+		w.sides[candidate].Adopt(address, w.worlds.get(address).snapshots[control])
+	}
 }
 
 // decided is a decision of a runtime. Its command is valid until the next step.
@@ -32,6 +72,8 @@ type decided struct {
 
 func (s *step) begin(past *pastDecision) {
 	s.past = past
+	s.mayDiffer = false
+	s.stored = s.stored[:0]
 	for side := range s.decisions {
 		s.decisions[side] = s.decisions[side][:0]
 	}
@@ -120,6 +162,7 @@ func (w *whole) endStep() error {
 	}
 
 	w.tally.release(cause, 0)
+	w.step.begin(nil)
 	return w.worlds.err
 }
 

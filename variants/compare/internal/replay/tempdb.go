@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"os"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -14,16 +15,36 @@ import (
 type tempDB struct {
 	// parent contains the folder. The default is the system's temporary folder.
 	parent string
-	// bufferBytes is the size of the buffer for new values. The cache has twice that size.
+	// bufferBytes is the size of the buffer for new values. The cache has twice that size, and the filter half.
 	bufferBytes int64
 
 	dir string
 	db  *pebble.DB
+	// filter is a Bloom filter of the keys. Most keys that are looked up are new, and the filters of a large database
+	// do not fit into its cache.
+	filter []uint64
+	seed   maphash.Seed
+}
+
+// bitsOf returns the word of the filter for a key, and the key's bits in it.
+func (t *tempDB) bitsOf(key []byte) (word *uint64, bits uint64) {
+	const bitsPerKey, wordBits = 4, 64
+	hash := maphash.Bytes(t.seed, key)
+	for range bitsPerKey {
+		bits |= 1 << (hash % wordBits)
+		hash /= wordBits
+	}
+
+	return &t.filter[hash%uint64(len(t.filter))], bits
 }
 
 // get returns the value of a key, or nil.
 func (t *tempDB) get(key []byte) ([]byte, error) {
 	if t.db == nil {
+		return nil, nil
+	}
+
+	if word, bits := t.bitsOf(key); *word&bits != bits {
 		return nil, nil
 	}
 
@@ -46,6 +67,8 @@ func (t *tempDB) set(key, value []byte) error {
 		}
 	}
 
+	word, bits := t.bitsOf(key)
+	*word |= bits
 	return t.db.Set(key, value, pebble.NoSync)
 }
 
@@ -54,7 +77,9 @@ func (t *tempDB) open() (err error) {
 		return err
 	}
 
-	const bloomBitsPerKey = 10
+	const wordBytes, bloomBitsPerKey = 8, 10
+	t.filter = make([]uint64, t.bufferBytes/2/wordBytes)
+	t.seed = maphash.MakeSeed()
 	cache := pebble.NewCache(2 * t.bufferBytes)
 	defer cache.Unref()
 	opts := &pebble.Options{Cache: cache, DisableWAL: true, MemTableSize: uint64(t.bufferBytes), Logger: silentLogger{}}

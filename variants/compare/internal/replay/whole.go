@@ -126,9 +126,10 @@ func newWhole(cfg *Config, app inmemory.Config, dir string) *whole {
 		defaults: map[string]wire.DefaultVariants{},
 	}
 	for side := range w.sides {
-		app.Storage = worldStorage{w.worlds, side}
+		app.Storage = worldStorage{w, side}
 		app.VariantOf = func(t *aggregates.Type, command *wire.Command) string {
 			w.decisions.Or(1)
+			w.step.mayDiffer = w.step.mayDiffer || t.Name == cfg.Type.Name
 			return w.variantOf(side, t, command)
 		}
 		app.OnDecision = func(command *wire.Command, body proto.Message, outcome inmemory.Result) {
@@ -297,7 +298,12 @@ func (w *whole) addCommand(past *pastDecision) error {
 			continue
 		}
 
-		runtime.Replay(*past.command, past.body)
+		if side == candidate && w.mayShareStep() {
+			w.shareStep()
+		} else {
+			runtime.Replay(*past.command, past.body)
+		}
+
 		if len(past.events) == 0 && len(w.step.decisions[side][0].events) > 0 {
 			w.accepted.Set(key, spill.Value{})
 			w.tally.repeatable++

@@ -245,17 +245,3 @@ func (w *worlds) each(visit func(typ *aggregates.Type, flags streamFlags, decode
 	})
 	return errors.Join(err, w.err)
 }
-
-// worldStorage is the inmemory.Storage of the control or the candidate.
-type worldStorage struct {
-	*worlds
-	side int
-}
-
-func (s worldStorage) Load(stream event.Address) aggregates.Snapshot {
-	return s.get(stream).snapshots[s.side]
-}
-
-func (s worldStorage) Store(stream event.Address, snapshot aggregates.Snapshot) {
-	s.get(stream).snapshots[s.side] = snapshot
-}
