@@ -143,7 +143,7 @@ func TestCompareUsage(t *testing.T) {
 		"no metric": {
 			[]string{"order", "--metric", "profit"},
 			2,
-			`order has no metric "profit"; it has revenue, orders, rejection_rate`,
+			`order has no metric "profit", but revenue, orders, rejection_rate`,
 		},
 		"no field": {
 			[]string{"order", "--ignore", "OrderPaid.fee"},

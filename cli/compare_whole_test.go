@@ -5,6 +5,7 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -15,7 +16,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/lending"
 	lendingv1 "github.com/cqrsflow/cqrsflow/internal/testkit/lending/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -35,7 +40,8 @@ type comparison struct {
 		Streams []struct {
 			Count, Differ, NotReproduced int
 			Examples                     []struct {
-				Cause struct{ Aggregate, CommandType string }
+				Stream string
+				Cause  struct{ Stream, CommandType string }
 			}
 		}
 	}
@@ -126,6 +132,8 @@ func TestAWholeComparisonRunsSagasAndDeadlines(t *testing.T) {
 	assert.Equal(t, []string{"saga"}, r.Consequences.Reactors)
 	assert.Equal(t, []string{"loan.nextReview"}, r.Consequences.Deadlines)
 	assert.Empty(t, r.Metrics)
+	out, _ := s.run(1, "compare loan --max-diff 100%", "")
+	assert.Contains(t, out, "Failed: the share of differences is incomplete")
 
 	// The system fires all overdue deadlines at once, so their sagas overlap.
 	s.run(0, "consumer resume loan.nextReview --yes", "")
@@ -160,4 +168,46 @@ func TestAWholeComparisonReproducesAnImportOfSeparateStreams(t *testing.T) {
 	assert.Equal(t, 520, r.Whole.Streams[0].Count)
 	assert.Zero(t, r.Whole.Streams[0].NotReproduced)
 	assert.InDelta(t, 500, r.Metrics[0].Control, 0)
+}
+
+func TestEachBranchOfASagaHasItsOwnCause(t *testing.T) {
+	t.Parallel()
+	bookTimes := func(factor int64) decider.Option {
+		book := func(_ decider.CommandInfo, _ *lendingv1.Account, c *lendingv1.Book) (decider.Events, error) {
+			return decider.Events{&lendingv1.Booked{Cents: factor * c.GetCents()}}, nil
+		}
+		return decider.Handle(book)
+	}
+	till := decider.New[*lendingv1.Account]("till", bookTimes(1), decider.Variant("double", bookTimes(2)),
+		decider.Handle(func(decider.CommandInfo, *lendingv1.Account, *lendingv1.Relay) (decider.Events, error) {
+			return decider.Events{&lendingv1.Relayed{}}, nil
+		}),
+		decider.Handle(func(_ decider.CommandInfo, _ *lendingv1.Account, c *lendingv1.Open) (decider.Events, error) {
+			return decider.Events{&lendingv1.Opened{Iban: c.GetIban()}}, nil
+		}),
+		decider.Apply(func(s *lendingv1.Account, e *lendingv1.Booked) { s.Cents += e.GetCents() }),
+		decider.Apply(func(s *lendingv1.Account, e *lendingv1.Opened) { s.Iban = e.GetIban() }),
+		decider.Ignore[*lendingv1.Relayed]())
+
+	// A relay books on the tills a and b, and each booking is copied to another stream.
+	saga := reactor.Spec{Name: "saga", BeginAt: consumers.Start, On: []reactor.Handler{
+		reactor.OnEach(func(*event.Recorded, *lendingv1.Relayed) iter.Seq2[event.StreamID, *lendingv1.Book] {
+			return func(yield func(event.StreamID, *lendingv1.Book) bool) {
+				_ = yield("a", &lendingv1.Book{Cents: 1}) && yield("b", &lendingv1.Book{Cents: 1})
+			}
+		}),
+		reactor.Handle(func(e *event.Recorded, booked *lendingv1.Booked) (event.StreamID, *lendingv1.Open) {
+			return e.Stream + "-copy", &lendingv1.Open{Iban: fmt.Sprint(booked.GetCents())}
+		}),
+	}}
+	s := startImportSystem(t, withTenantsAndServers(cqrsflow.Aggregate(till), reactor.Part(saga), compare.Part())...)
+	s.run(0, "import till/relay - --tenant t --stream id --key id", "id\nx\n")
+
+	causes := map[string]string{}
+	for _, example := range s.compare("till --whole --examples 9").Whole.Streams[0].Examples {
+		causes[example.Stream] = example.Cause.Stream
+	}
+
+	want := map[string]string{"t/till/a": "t/a", "t/till/a-copy": "t/a", "t/till/b": "t/b", "t/till/b-copy": "t/b"}
+	assert.Equal(t, want, causes)
 }

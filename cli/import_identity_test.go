@@ -91,3 +91,21 @@ func TestAnImportRefusesRowsThatItMightNotRecognize(t *testing.T) {
 	s.run(0, renamed+" --time-zone Asia/Tokyo --new-flags", header+"11,2026-03-05,new,5\n")
 	refused(renamed, grown, "has last run with `--key=day,ref --time=day --time-zone=Asia/Tokyo`")
 }
+
+func TestAnImportKnowsTheRowsOfARenamedAggregate(t *testing.T) {
+	t.Parallel()
+	book, collect := decider.Handle(bookWith[*lendingv1.Book]), decider.Handle(bookWith[*lendingv1.Collect])
+	safe := decider.New[*lendingv1.Account]("safe", collect, decider.Ignore[*lendingv1.Booked]())
+	s := startImportSystem(t, append(tills(book), cqrsflow.Aggregate(safe))...)
+	const flags, rows = " - --stream id --key id", "id,cents\na,1\n"
+	s.run(0, "import safe/collect"+flags, rows)
+
+	var err error
+	s.prog, err = program.New(tills(book)...)
+	require.NoError(t, err)
+	_, errs := s.run(1, "import till/book"+flags, rows)
+	assert.Contains(t, errs, "add --renamed-from safe/lending.v1.Collect")
+
+	report, _ := s.run(0, "import till/book"+flags+" --renamed-from safe/lending.v1.Collect", rows)
+	assert.Contains(t, report, "nothing changed")
+}

@@ -17,6 +17,7 @@ import (
 	_ "github.com/cqrsflow/cqrsflow/extras/embedded"
 	_ "github.com/cqrsflow/cqrsflow/extras/otlp"
 	_ "github.com/cqrsflow/cqrsflow/gateway"
+	_ "github.com/cqrsflow/cqrsflow/imports/xlsx"
 	_ "github.com/cqrsflow/cqrsflow/variants/compare"
 	_ "github.com/cqrsflow/cqrsflow/variants/experiments"
 )

@@ -42,7 +42,7 @@ const (
 // Checked contains files without errors. It must be closed.
 type Checked struct {
 	common Common
-	// sources, tables and plan.Files have an element for each file.
+	// sources, tables and the plan have an element for each file.
 	sources []Source
 	tables  []*table.File
 	plan    *plan.Plan

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -141,8 +142,8 @@ func (r *Restorer) describeSource() string {
 	return "the backup of " + r.lastManifest.Taken.Format(time.RFC3339)
 }
 
-// placeOperation returns an operation in its restored form. An operation that names only jobs of excluded tenants is
-// not restored.
+// placeOperation returns an operation in its restored form. An operation that names only jobs or imports of excluded
+// tenants is not restored.
 func (r *Restorer) placeOperation(saved jobs.Operation) (op jobs.Operation, isRestored bool) {
 	op = saved
 	op.Database = "" // The unfinished jobs of a redo are among the pending work, so it must not create them again.
@@ -157,7 +158,15 @@ func (r *Restorer) placeOperation(saved jobs.Operation) (op jobs.Operation, isRe
 		}
 	}
 
-	return op, len(op.Targets) > 0 || len(saved.Targets) == 0
+	op.Imports = nil
+	for _, file := range saved.Imports {
+		if !slices.Contains(r.WithoutTenants, file.Tenant) {
+			file.Tenant = cmp.Or(file.Tenant, r.tenant)
+			op.Imports = append(op.Imports, file)
+		}
+	}
+
+	return op, len(op.Targets)+len(op.Imports) > 0 || len(saved.Targets)+len(saved.Imports) == 0
 }
 
 // placeTarget gives a target the new address of its stream. The ID of an event's job depends on that address, so it

@@ -162,6 +162,14 @@ func TestRestoredFormOfAnOperation(t *testing.T) {
 		assert.Equal(t, excludedPrincipal, got.Author.String())
 	})
 
+	t.Run("an import follows its rows into the tenant", func(t *testing.T) {
+		got, _ := restorer.placeOperation(jobs.Operation{Imports: []jobs.Import{{Flags: []string{"--key=id"}}}})
+		assert.Equal(t, []jobs.Import{{Tenant: "acme", Flags: []string{"--key=id"}}}, got.Imports)
+
+		_, isRestored := restorer.placeOperation(jobs.Operation{Imports: []jobs.Import{{Tenant: "gone"}}})
+		assert.False(t, isRestored)
+	})
+
 	t.Run("a redo creates jobs in no database", func(t *testing.T) {
 		got, _ := restorer.placeOperation(jobs.Operation{Action: jobs.Action{Verb: jobs.Redo}, Database: "former"})
 		assert.Empty(t, got.Database)

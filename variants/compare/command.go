@@ -36,7 +36,7 @@ type compareCmd struct {
 	MaxDiff       string           `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
 	MaxSlowdown   string           `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
 	Budget        time.Duration    `default:"1s" help:"Time limit of one decision. A variant that exceeds it is left out."`
-	Examples      int              `default:"3" help:"Number of examples to show for each difference."`
+	Examples      int              `default:"3" help:"Number of examples to show for each difference, 1 to 100."`
 	Settings      cmdline.Settings `embed:""`
 
 	metrics []Metric
@@ -218,7 +218,8 @@ func selectMetrics(t *aggregates.Type, custom []replay.Metric, names []string) (
 	for _, n := range names {
 		i := slices.Index(known, n)
 		if i < 0 {
-			return nil, cmdline.UsageErrorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", "))
+			return nil, cmdline.UsageErrorf("this comparison of %s has no metric %q, but %s; the metrics of other "+
+				"aggregates need --whole", t.Name, n, strings.Join(known, ", "))
 		}
 
 		out = append(out, all[i])

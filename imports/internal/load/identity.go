@@ -136,23 +136,36 @@ func (h *history) checkIdentity(ctx context.Context, file *plan.File, past pastI
 		return nil
 	}
 
-	target := h.Plan.Targets[file.Command]
 	for name, other := range past {
-		aggregate, formerType, _ := strings.Cut(name, "/")
-		_, isHandled := target.CommandOf(other.command)
-		if aggregate != target.Name || (isHandled && other.command != file.Command) {
+		if !h.mayBeFormerName(name, other.command, file) {
 			continue
 		}
 
+		former := strings.TrimPrefix(name, h.Plan.Targets[file.Command].Name+"/")
 		refusal := fmt.Errorf("%w: %s: rows have been imported as %s, which no longer exists. If %s has replaced it, "+
 			"add --renamed-from %[3]s, so that these rows do not take effect again. Otherwise add --new-flags",
-			event.ErrInvalid, file.Path, formerType, file.Command)
+			event.ErrInvalid, file.Path, former, file.Name)
 		if err := h.refuseIfImported(ctx, name, refusal); err != nil {
 			return err
 		}
 	}
 
 	return nil
+}
+
+// mayBeFormerName reports whether a past import without code, which has last sent a type of command, may be that of a
+// file. A release can rename a command, and a restore an aggregate type.
+func (h *history) mayBeFormerName(name, command string, file *plan.File) bool {
+	target := h.Plan.Targets[file.Command]
+	aggregate, _, _ := strings.Cut(name, "/")
+	for _, log := range h.Logs {
+		if aggregate != target.Name && log.Member(aggregate) != nil {
+			return false
+		}
+	}
+
+	_, isHandled := target.CommandOf(command)
+	return command == file.Command || (command != "" && !isHandled)
 }
 
 func describe(flags []string) string {

@@ -34,7 +34,7 @@ func (r *run) readStates(ctx context.Context) (state *consumerstate.State, err e
 func (r *run) checkPauses(state *consumerstate.State, newFiles []*plan.File) error {
 	for _, deadline := range r.Deadlines {
 		pause := state.Pauses[deadline.Name()]
-		if pause.ByImport && pause.Tenant != r.tenantOf(deadline.Type) { // This run could not see what is overdue.
+		if pause.Tenant != "" && pause.Tenant != r.tenantOf(deadline.Type) { // This run could not see what is overdue.
 			return fmt.Errorf("%w: an import for the tenant %s has paused the deadline %s; complete that import first",
 				event.ErrInvalid, pause.Tenant, deadline.Name())
 		}

@@ -35,7 +35,8 @@ func (d *Digits) Add(key string) {
 			continue
 		}
 
-		if counts := d.at(i); part == WithoutZeros(part) {
+		counts := d.at(i)
+		if part == WithoutZeros(part) {
 			counts.Plain = with(counts.Plain, len(part))
 		} else {
 			counts.Padded = with(counts.Padded, len(part))

@@ -146,7 +146,8 @@ func (c *Consequences) summary(aggregate string) string {
 
 	rest := "The totals of " + aggregate + " are complete, but the effects on other aggregates are missing."
 	if c.ChangeTotals {
-		rest = "Their commands would change the totals, so there are none, and more decisions may differ."
+		rest = "They would send further commands to " + aggregate + ", so more decisions may differ, and the " +
+			"report has no totals."
 	}
 
 	return "INCOMPLETE: the differing decisions would " + strings.Join(effects, " and ") + ", which do not run here. " +

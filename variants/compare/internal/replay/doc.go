@@ -26,5 +26,5 @@
 // With Config.Whole, the same joins are merged into one timeline (timeline.go). One goroutine replays its commands from
 // outside in two runtimes, which send the commands of reactors and deadlines themselves (whole.go, clock.go). The
 // runtimes advance in lockstep, one saga at a time, so that each difference can be traced to its first decision
-// (step.go). Their states are stored beside those of the log (worlds.go).
+// (step.go, causes.go). Their states are stored beside those of the log (worlds.go).
 package replay

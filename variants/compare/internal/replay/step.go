@@ -1,9 +1,9 @@
 package replay
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -65,8 +65,9 @@ func (w *whole) shareStep() {
 
 // decided is a decision of a runtime. Its command is valid until the next step.
 type decided struct {
-	command *wire.Command
-	body    proto.Message
+	command  *wire.Command
+	body     proto.Message
+	appended []*event.Recorded
 	result
 }
 
@@ -80,7 +81,7 @@ func (s *step) begin(past *pastDecision) {
 }
 
 func (s *step) add(side int, command *wire.Command, body proto.Message, outcome inmemory.Result) {
-	d := decided{command: command, body: body}
+	d := decided{command: command, body: body, appended: outcome.Events}
 	if rejection, isRejection := errors.AsType[*event.Rejection](outcome.Err); isRejection {
 		d.result = result{rejected: true, code: rejection.Code, message: rejection.Message}
 	} else if outcome.Err != nil {
@@ -96,38 +97,11 @@ func (s *step) add(side int, command *wire.Command, body proto.Message, outcome 
 	s.decisions[side] = append(s.decisions[side], d)
 }
 
-// at returns a decision, or one without a command and events if the variant has fewer.
-func (s *step) at(side, i int) *decided {
-	if i < len(s.decisions[side]) {
-		return &s.decisions[side][i]
-	}
-
-	return &decided{}
-}
-
-// firstDifference returns the index of the first decisions that differ, or -1.
-func (s *step) firstDifference() int {
-	for i := range max(len(s.decisions[control]), len(s.decisions[candidate])) {
-		a, b := s.at(control, i), s.at(candidate, i)
-		if a.command == nil || b.command == nil || a.command.Address() != b.command.Address() ||
-			!a.equal(&b.result) {
-			return i
-		}
-	}
-
-	return -1
-}
-
-// causeID identifies the first decision from which a difference follows.
-type causeID int64
-
-// maxCauses limits the causes that are kept as examples.
-const maxCauses = 1000
-
-// keptCause is a cause with the number of streams whose differences follow from it.
-type keptCause struct {
-	example Example
-	streams int
+// differs reports whether the variants have made other decisions.
+func (s *step) differs() bool {
+	return !slices.EqualFunc(s.decisions[control], s.decisions[candidate], func(a, b decided) bool {
+		return a.command.Address() == b.command.Address() && a.equal(&b.result)
+	})
 }
 
 // endStep adds the decisions of a step to the tally, and traces their differences.
@@ -138,7 +112,7 @@ func (w *whole) endStep() error {
 			d := &w.step.decisions[side][i]
 			w.tally.add(side, d, w.worlds.types[d.command.Aggregate], i == 0 && w.step.past != nil)
 			if d.panicked != "" && w.tally.variants[side].panicExample == nil {
-				w.tally.variants[side].panicExample = new(w.newExample(i))
+				w.tally.variants[side].panicExample = new(w.newExample(w.step.pairOf(d)))
 			}
 
 			for _, e := range d.events {
@@ -148,103 +122,25 @@ func (w *whole) endStep() error {
 	}
 
 	var cause causeID
-	if first := w.step.firstDifference(); first >= 0 {
-		cause = w.causeOf(first)
+	known := w.tally.lastCause
+	if w.step.differs() {
+		cause = w.traceCauses()
 		w.noteOutward()
 		if w.step.past != nil {
 			w.tally.differ++
 		}
 	}
 
-	if cause != 0 || w.tally.tainted > 0 {
-		w.eachStream(w.step.decisions[control], func(stream *worldStream) { w.trace(stream, cause) })
-		w.eachStream(w.step.decisions[candidate], func(stream *worldStream) { w.trace(stream, cause) })
+	if w.tally.tainted > 0 || cause != 0 {
+		w.updateCauses(cause)
 	}
 
-	w.tally.release(cause, 0)
+	for added := known + 1; added <= w.tally.lastCause; added++ {
+		w.tally.release(added, 0) // A difference need not change a state.
+	}
+
 	w.step.begin(nil)
 	return w.worlds.err
-}
-
-// eachStream visits the streams to which some decisions have appended events.
-func (w *whole) eachStream(decisions []decided, visit func(*worldStream)) {
-	for i := range decisions {
-		log := decisions[i].command.Address().Log()
-		var previous event.StreamKey
-		for _, e := range decisions[i].events {
-			if e.stream != previous {
-				previous = e.stream
-				visit(w.worlds.get(e.stream.In(log)))
-			}
-		}
-	}
-}
-
-// causeOf returns the cause of the differing decisions at an index of the step. They are a new one, unless they
-// concern a stream that has differed before.
-func (w *whole) causeOf(i int) (cause causeID) {
-	inherit := func(stream *worldStream) { cause = cmp.Or(cause, stream.cause) }
-	for side := range w.sides {
-		if d := w.step.at(side, i); d.command != nil {
-			inherit(w.worlds.get(d.command.Address()))
-			w.eachStream([]decided{*d}, inherit)
-		}
-	}
-
-	if cause != 0 {
-		return cause
-	}
-
-	a, b := w.step.at(control, i), w.step.at(candidate, i)
-	newExample := func() Example { return w.newExample(i) }
-	key := group{
-		kind:      kindOf(&a.result, &b.result),
-		command:   cmp.Or(a.command, b.command).Type,
-		control:   summarizeResult(&a.result),
-		candidate: summarizeResult(&b.result),
-	}
-	w.tally.differences.add(key, w.cfg.Examples, newExample)
-	w.tally.lastCause++
-	if len(w.tally.causes) < maxCauses {
-		w.tally.causes[w.tally.lastCause] = &keptCause{example: newExample()}
-	}
-
-	return w.tally.lastCause
-}
-
-// trace updates the cause of a stream after a step. cause is 0 if the step's decisions were the same.
-func (w *whole) trace(stream *worldStream, cause causeID) {
-	if stream.cause == 0 && cause == 0 {
-		return
-	}
-
-	differs := stream.snapshots[control].Version != stream.snapshots[candidate].Version || stream.differs(candidate)
-	switch {
-	case differs && stream.cause == 0:
-		stream.cause = cause
-		w.tally.tainted++
-		if kept := w.tally.causes[cause]; kept != nil {
-			kept.streams++
-		}
-	case !differs && stream.cause != 0:
-		w.tally.tainted--
-		if stream.cause != cause { // The step's own cause is released when all its streams have been traced.
-			w.tally.release(stream.cause, 1)
-		} else if kept := w.tally.causes[cause]; kept != nil {
-			kept.streams--
-		}
-
-		stream.cause = 0
-	}
-}
-
-// release subtracts streams from those of a cause, and forgets the cause if none are left.
-func (t *wholeTally) release(cause causeID, streams int) {
-	if kept := t.causes[cause]; kept != nil {
-		if kept.streams -= streams; kept.streams == 0 {
-			delete(t.causes, cause)
-		}
-	}
 }
 
 // noteOutward counts the step for each subscriber and outbound topic that would have got other events.
@@ -269,14 +165,10 @@ func (w *whole) noteOutward() {
 	}
 }
 
-// newExample describes the decisions at an index of the step.
-func (w *whole) newExample(i int) Example {
-	a, b := w.step.at(control, i), w.step.at(candidate, i)
-	first := a
-	if a.command == nil {
-		first = b
-	}
-
+// newExample describes a pair of decisions of the step.
+func (w *whole) newExample(p *pair) Example {
+	a, b := p.sides[control], p.sides[candidate]
+	first := p.existing()
 	render := func(body any) json.RawMessage { return w.render(w.worlds.types[first.command.Aggregate], body) }
 	example := Example{
 		Aggregate:     first.command.Aggregate,
@@ -291,7 +183,7 @@ func (w *whole) newExample(i int) Example {
 		Control:       describeResult(&a.result, render),
 		Candidate:     describeResult(&b.result, render),
 	}
-	if past := w.step.past; past != nil && i == 0 {
+	if past := w.step.past; past != nil && p.parent == nil {
 		example.Partition, example.Offset = past.partition, past.offset
 	}
 

@@ -198,7 +198,8 @@ func (r *decisionReader) decode(rec *recordedCommand) pastDecision {
 
 	if decision.skipReason == "" && !decision.isInternal {
 		body, decodeErr := decodeCommand(r.log, &command, contentType, rec.command.Value)
-		if decision.body, _ = body.(proto.Message); err != nil || decodeErr != nil {
+		decision.body, _ = body.(proto.Message)
+		if err != nil || decodeErr != nil {
 			decision.skipReason = reasonUnreadable
 		}
 	}

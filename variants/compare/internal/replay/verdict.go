@@ -35,6 +35,10 @@ func (r *Report) Judge(limits Thresholds) {
 
 	out := &Verdict{MaxDiff: limits.Diff, MaxSlowdown: limits.Slowdown, Reasons: []string{}}
 	fail := func(format string, args ...any) { out.Reasons = append(out.Reasons, fmt.Sprintf(format, args...)) }
+	if limits.Diff != nil && r.Consequences != nil && r.Consequences.ChangeTotals {
+		fail("the share of differences is incomplete, because they affect reactors or deadlines; compare with --whole")
+	}
+
 	if r.Commands == 0 {
 		fail("no commands could be compared")
 	}

@@ -334,6 +334,10 @@ func (w *whole) fold(past *pastDecision) {
 
 // foldIntoLog applies the recorded events of a decision to the states with which the control is compared.
 func (w *whole) foldIntoLog(past *pastDecision) {
+	if served := past.defaults.Of(w.cfg.Type.Name); served != "" && w.cfg.inRange(past.at) {
+		w.tally.served[served] = true
+	}
+
 	for i := range past.events {
 		e := &past.events[i]
 		stream := w.worlds.get(e.Address())

@@ -17,6 +17,8 @@ import (
 type Whole struct {
 	// Logs are those that were replayed.
 	Logs []string `json:"logs"`
+	// Served contains the variants that were the default in the range.
+	Served []string `json:"served"`
 	// Streams has an element for each aggregate type with streams.
 	Streams []FinalStates `json:"streams"`
 	// Unresponsive counts, for each subscriber and outbound topic, the sagas in which it would have got other events.
@@ -68,6 +70,7 @@ type wholeTally struct {
 
 	deadJobs [2]int64
 	outward  map[string]int64
+	served   map[string]bool
 	// repeatable is the size of whole.accepted.
 	repeatable int
 
@@ -83,6 +86,7 @@ func newWholeTally(cfg *Config) *wholeTally {
 		cfg:     cfg,
 		months:  map[int][]sums{},
 		before:  make([]float64, len(cfg.Metrics)),
+		served:  map[string]bool{},
 		outward: map[string]int64{},
 		causes:  map[causeID]*keptCause{},
 	}
@@ -235,6 +239,7 @@ func (w *whole) report(logs []string) (*Report, error) {
 	totals := w.tally
 	totals.agree = totals.commands - totals.differ
 	summary := &Whole{Logs: logs, Streams: []FinalStates{}, Unresponsive: totals.outward, DeadJobs: totals.deadJobs}
+	summary.Served = append([]string{}, slices.Sorted(maps.Keys(totals.served))...)
 	for _, name := range slices.Sorted(maps.Keys(byType)) {
 		summary.Streams = append(summary.Streams, *byType[name])
 		totals.streams += byType[name].Count

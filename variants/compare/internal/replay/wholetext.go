@@ -16,11 +16,16 @@ func (r *Report) reproductionSummary() string {
 			r.Control, formatCount(r.Determinism.Checked))
 	}
 
-	return fmt.Sprintf("%s has NOT reproduced %s of %s streams (%s). Sagas have overlapped live, whereas they run one "+
-		"after the other here; or the code has changed, or a consumer was paused or behind. The candidate is compared "+
-		"with this replay, so the differences are its own, but the totals can differ from the real ones.",
+	reason := "Sagas have overlapped live, whereas they run one after the other here; or the code has changed, or a " +
+		"consumer was paused or behind"
+	if slices.ContainsFunc(r.Whole.Served, func(served string) bool { return served != r.Control }) {
+		reason = "The log has the decisions of " + strings.Join(r.Whole.Served, " and ")
+	}
+
+	return fmt.Sprintf("%s has NOT reproduced %s of %s streams (%s). %s. The candidate is compared with this replay, "+
+		"so the differences are its own, but the totals can differ from the real ones.",
 		r.Control, formatCount(r.Determinism.Differ), formatCount(r.Determinism.Checked),
-		formatPercent(share(r.Determinism.Differ, r.Determinism.Checked)))
+		formatPercent(share(r.Determinism.Differ, r.Determinism.Checked)), reason)
 }
 
 // warnings returns the findings that limit the trust in the comparison of two variants.
