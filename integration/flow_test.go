@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -451,6 +452,8 @@ func (f *flow) checkWithCommandLine() {
 // compareVariants compares two versions of the order's decisions, on the recorded history and on live commands.
 func (f *flow) compareVariants() {
 	require.Contains(f.t, f.Must(f.t, "compare", "order").Stdout, "v1 is deterministic")
+	whole := f.Must(f.t, "compare", "order", "--whole", "--html", filepath.Join(f.t.TempDir(), "report.html"))
+	require.Contains(f.t, whole.Stdout, "v1 has reproduced the log")
 
 	f.Must(f.t, "experiment", "define", "shipping", "../docs/tutorial/free-shipping.json")
 	f.Must(f.t, "experiment", "start", "shipping")

@@ -23,13 +23,13 @@ type Common struct {
 	TimeZone string `placeholder:"ZONE" help:"Time zone of dates and of times without an offset, such as Europe/Berlin. The default is UTC."`
 
 	Independent         bool `help:"Do not wait for reactors between rows. The commands of one stream keep their order."`
-	SameTimeIndependent bool `help:"Do not wait between the rows of a file that have the same time, nor between the streams whose deadline is due at the same time."`
+	SameTimeIndependent bool `help:"Do not wait between rows of a file, or between deadlines, that have the same time."`
 
 	Deadlines string   `placeholder:"fire|hold" enum:"fire,hold," default:"" help:"Pause the deadlines that the rows can set, for all streams. Fire them between the rows, or hold them until the end."`
-	Overdue   string   `placeholder:"fire|keep" enum:"fire,keep," default:"" help:"Fire the deadlines that are overdue after the last row, or keep them paused for further files."`
+	Overdue   string   `placeholder:"fire|keep" enum:"fire,keep," default:"" help:"Fire what is overdue after the last row, or keep it paused for further files."`
 	Notify    []string `placeholder:"NAME" help:"Subscribers and outbound topics that may act on the imported events."`
 
-	NewFlags    bool `help:"Accept other flags than the last run of the import had. Rows that it has imported can then take effect again."`
+	NewFlags    bool `help:"Accept other flags than in the last run. Its rows can then take effect again."`
 	ZerosDiffer bool `help:"Accept keys and streams that differ only in leading zeros, such as 8 and 008."`
 }
 

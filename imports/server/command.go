@@ -18,7 +18,7 @@ import (
 // Command is the subcommand `import`.
 type Command struct {
 	cmdline.OutputFlags
-	DryRun bool `name:"dry-run" help:"Only check the files, and name the deadlines and consumers that need consent. Needs no server."`
+	DryRun bool `name:"dry-run" help:"Only check the files, and say what needs consent. Needs no server."`
 	NoWait bool `name:"no-wait" help:"End when the last row is decided, without waiting for read models or reporting dead letters."`
 	Common
 	Source

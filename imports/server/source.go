@@ -35,7 +35,7 @@ type Source struct {
 	Only   []string          `placeholder:"COLUMN" help:"Fill fields only from these columns, and from those that other flags name."`
 	IDs    string            `name:"ids" placeholder:"text|numbers" enum:"text,numbers," default:"" help:"Whether 10.248 or 10248.0 in a column of --stream or --key is the ID 10248, or stays as it is."`
 
-	RenamedFrom string `placeholder:"TYPE" help:"For AGGREGATE/COMMAND: the full name that the command had when rows were first imported, or AGGREGATE/TYPE if the aggregate had another name."`
+	RenamedFrom string `placeholder:"TYPE" help:"For AGGREGATE/COMMAND: the [AGGREGATE/]TYPE as which its rows were first imported."`
 
 	Sheet  string            `placeholder:"NAME" help:"Sheet of a workbook that has several."`
 	Skip   int               `placeholder:"LINES" help:"Number of lines before the table."`
