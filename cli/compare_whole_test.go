@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
+	"path"
 	"strings"
 	"testing"
 	"time"
@@ -40,8 +41,11 @@ type comparison struct {
 		Streams []struct {
 			Count, Differ, NotReproduced int
 			Examples                     []struct {
-				Stream string
-				Cause  struct{ Stream, CommandType string }
+				Stream    string
+				Candidate struct {
+					Cents int64 `json:",string"`
+				}
+				Cause struct{ Stream, CommandType string }
 			}
 		}
 	}
@@ -105,7 +109,8 @@ func TestAWholeComparisonRunsSagasAndDeadlines(t *testing.T) {
 
 	const bounced = "lending.v1.Bounced"
 	recorded := s.eventsIn("t")
-	changed := eventsInMemory(t, lending.Parts(weekly, decider.DefaultVariant("weekly")), sendToBank, files...)
+	mem := importInMemory(t, lending.Parts(weekly, decider.DefaultVariant("weekly")), sendToBank, files...)
+	changed := eventsInMemory(mem)
 	require.NotEqual(t, countIn(recorded, bounced, ""), countIn(changed, bounced, ""))
 
 	r := s.compare("loan --whole")
@@ -118,6 +123,10 @@ func TestAWholeComparisonRunsSagasAndDeadlines(t *testing.T) {
 	assert.Zero(t, accounts.NotReproduced)
 	require.NotEmpty(t, accounts.Examples)
 	assert.Equal(t, "lending.v1.Review", accounts.Examples[0].Cause.CommandType)
+	for _, example := range accounts.Examples {
+		want := mem.State(lending.Accounts, event.StreamID(path.Base(example.Stream)))
+		assert.Equal(t, want.GetCents(), example.Candidate.Cents, example.Stream)
+	}
 
 	r = s.compare("loan --whole --effective-from 1994-03-05")
 	assert.InDelta(t, countIn(recorded, bounced, "1994-03-05"), r.Metrics[0].Control, 0)
@@ -182,12 +191,13 @@ func TestEachBranchOfASagaHasItsOwnCause(t *testing.T) {
 		decider.Handle(func(decider.CommandInfo, *lendingv1.Account, *lendingv1.Relay) (decider.Events, error) {
 			return decider.Events{&lendingv1.Relayed{}}, nil
 		}),
-		decider.Handle(func(_ decider.CommandInfo, _ *lendingv1.Account, c *lendingv1.Open) (decider.Events, error) {
-			return decider.Events{&lendingv1.Opened{Iban: c.GetIban()}}, nil
-		}),
 		decider.Apply(func(s *lendingv1.Account, e *lendingv1.Booked) { s.Cents += e.GetCents() }),
-		decider.Apply(func(s *lendingv1.Account, e *lendingv1.Opened) { s.Iban = e.GetIban() }),
 		decider.Ignore[*lendingv1.Relayed]())
+	copies := decider.New[*lendingv1.Loan]("copy",
+		decider.Handle(func(_ decider.CommandInfo, _ *lendingv1.Loan, c *lendingv1.AddArrears) (decider.Events, error) {
+			return decider.Events{&lendingv1.ArrearsAdded{Cents: c.GetCents()}}, nil
+		}),
+		decider.Apply(func(s *lendingv1.Loan, e *lendingv1.ArrearsAdded) { s.Arrears += e.GetCents() }))
 
 	// A relay books on the tills a and b, and each booking is copied to another stream.
 	saga := reactor.Spec{Name: "saga", BeginAt: consumers.Start, On: []reactor.Handler{
@@ -196,18 +206,24 @@ func TestEachBranchOfASagaHasItsOwnCause(t *testing.T) {
 				_ = yield("a", &lendingv1.Book{Cents: 1}) && yield("b", &lendingv1.Book{Cents: 1})
 			}
 		}),
-		reactor.Handle(func(e *event.Recorded, booked *lendingv1.Booked) (event.StreamID, *lendingv1.Open) {
-			return e.Stream + "-copy", &lendingv1.Open{Iban: fmt.Sprint(booked.GetCents())}
+		reactor.Handle(func(e *event.Recorded, booked *lendingv1.Booked) (event.StreamID, *lendingv1.AddArrears) {
+			return e.Stream, &lendingv1.AddArrears{Cents: booked.GetCents()}
 		}),
 	}}
-	s := startImportSystem(t, withTenantsAndServers(cqrsflow.Aggregate(till), reactor.Part(saga), compare.Part())...)
+	s := startImportSystem(t, withTenantsAndServers(
+		cqrsflow.Aggregate(till), cqrsflow.Aggregate(copies), reactor.Part(saga), compare.Part())...)
 	s.run(0, "import till/relay - --tenant t --stream id --key id", "id\nx\n")
 
+	// Both variants decide this in the same way, which must not end the difference.
+	s.run(0, `publish t/copy/a add-arrears {"cents":5}`, "")
+
 	causes := map[string]string{}
-	for _, example := range s.compare("till --whole --examples 9").Whole.Streams[0].Examples {
-		causes[example.Stream] = example.Cause.Stream
+	for _, final := range s.compare("till --whole").Whole.Streams {
+		for _, example := range final.Examples {
+			causes[example.Stream] = example.Cause.Stream
+		}
 	}
 
-	want := map[string]string{"t/till/a": "t/a", "t/till/a-copy": "t/a", "t/till/b": "t/b", "t/till/b-copy": "t/b"}
+	want := map[string]string{"t/till/a": "t/a", "t/copy/a": "t/a", "t/till/b": "t/b", "t/copy/b": "t/b"}
 	assert.Equal(t, want, causes)
 }

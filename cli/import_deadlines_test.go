@@ -80,10 +80,10 @@ func (s importSystem) eventsIn(tenant string) map[string][]string {
 	return events
 }
 
-// eventsInMemory is like eventsIn for the runtime in memory, which defines the result of an import.
-func eventsInMemory(
+// importInMemory sends the rows to the runtime in memory, which defines the result of an import.
+func importInMemory(
 	t *testing.T, parts []cqrsflow.Part, send func(*cqrsflowtest.Memory, datedRow), files ...datedFile,
-) map[string][]string {
+) *cqrsflowtest.Memory {
 	var rows []datedRow
 	for _, file := range files {
 		rows = append(rows, file.rows...)
@@ -95,6 +95,11 @@ func eventsInMemory(
 		send(mem, row)
 	}
 
+	return mem
+}
+
+// eventsInMemory is like eventsIn.
+func eventsInMemory(mem *cqrsflowtest.Memory) map[string][]string {
 	events := map[string][]string{}
 	for _, e := range mem.AllEvents() {
 		events[string(e.Stream)] = append(events[string(e.Stream)], e.Type+" "+e.Time.Format(time.DateOnly))
@@ -155,7 +160,7 @@ func TestAnImportFiresDeadlinesBetweenItsRows(t *testing.T) {
 	for seed, flag := range []string{"", " --same-time-independent"} {
 		tenant := fmt.Sprint("t", seed)
 		files := bankFiles(rand.New(rand.NewPCG(uint64(seed), 1)))
-		want := eventsInMemory(t, lending.Parts(), sendToBank, files...)
+		want := eventsInMemory(importInMemory(t, lending.Parts(), sendToBank, files...))
 		for stream := range want {
 			want[stream] = slices.DeleteFunc(want[stream], isReminder) // It has FiringTime.
 		}
@@ -253,7 +258,8 @@ func TestAnImportKeepsTheOrderOfEachStreamAndItsDeadlines(t *testing.T) {
 
 	args := s.arguments("many", payments(rows...)) + " --deadlines fire"
 	s.run(0, args+" --overdue keep", "")
-	assert.Equal(t, eventsInMemory(t, []cqrsflow.Part{invoicesPart}, send, payments(rows...)), s.eventsIn("many"))
+	mem := importInMemory(t, []cqrsflow.Part{invoicesPart}, send, payments(rows...))
+	assert.Equal(t, eventsInMemory(mem), s.eventsIn("many"))
 
 	s.run(0, args+" --overdue fire", "")
 	assert.True(t, s.isPaused("invoice.nextReview"))

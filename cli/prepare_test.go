@@ -81,12 +81,12 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 	}{
 		{`publish parcel/p book -`, `{"zone": "a", "priceCents": 1}`, 1, "is set by the server"},
 		{`publish parcel/p book - --wait 0`, `{"zone": "a", "priceCents": 1}`, 1, "is set by the server"},
-		{`import booking -`, `{"zone": "a", "priceCents": 1}`, 1, "priceCents is set by the server"},
-		{`import booking -`, `{"zone": "a"}`, 0, "1 accepted"},
-		{`import booking -`, `{"zone": "a"}`, 0, "everything had been imported before"},
+		{`import booking - --deadlines hold`, `{"zone": "a", "priceCents": 1}`, 1, "priceCents is set by the server"},
+		{`import booking - --deadlines hold`, `{"zone": "a"}`, 0, "1 accepted"},
+		{`import booking - --deadlines hold`, `{"zone": "a"}`, 0, "everything had been imported before"},
 		{`publish parcel/p book - --metadata reason`, `{"zone": "a"}`, 2, "is not KEY=VALUE"},
 		{`publish parcel/p book - --metadata a=1 --metadata b=2`, `{"zone": "a"}`, 0, `"priceCents":200`},
-		{`import booking -`, `{"zone": "a"}`, 0, "everything had been imported before"},
+		{`import booking - --deadlines hold`, `{"zone": "a"}`, 0, "everything had been imported before"},
 		{`verify parcel/p`, "", 0, ""},
 		{`compare parcel --max-diff 0 --json`, "", 0, `"agree":2`},
 	} {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/imports/internal/load"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/imports/internal/table"
@@ -49,7 +48,7 @@ type Checked struct {
 
 	reach plan.Reach
 	// deadlines are those that the commands can set.
-	deadlines []consumerserver.Deadline
+	deadlines []load.Deadline
 }
 
 // Close frees the temporary files.
@@ -115,7 +114,7 @@ func (f Common) check(
 	c.reach = c.plan.Reach(env.Program.ByName(), env.Program.Effects())
 	for _, deadline := range env.Program.Deadlines {
 		if slices.Contains(c.reach.Logs, deadline.Type.Log()) {
-			c.deadlines = append(c.deadlines, deadline)
+			c.deadlines = append(c.deadlines, load.Deadline(deadline))
 		}
 	}
 

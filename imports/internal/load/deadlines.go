@@ -8,14 +8,21 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/causation"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/wire"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
+
+// Deadline is a deadline with the list in which its streams are found, and its field in that list.
+type Deadline struct {
+	aggregates.Deadline
+	List  *listing.List
+	Field listing.Field
+}
 
 // maxFirings limits the commands of deadlines that are sent at a time.
 const maxFirings = 1000
@@ -24,7 +31,7 @@ const maxFirings = 1000
 // it waits until these have all events.
 type clock struct {
 	*run
-	deadlines []consumerserver.Deadline
+	deadlines []Deadline
 	reactions *chain
 
 	// next is the earliest due time in the lists, or zero if nothing was due when the import began. It is valid only
@@ -35,7 +42,7 @@ type clock struct {
 
 // dueStreams contains the first streams for which a deadline is due, the earliest first.
 type dueStreams struct {
-	deadline consumerserver.Deadline
+	deadline Deadline
 	streams  []readstore.DueStream
 }
 
@@ -43,7 +50,7 @@ func (d dueStreams) first() time.Time { return aggregates.DueTime(d.streams[0].D
 
 // watches reports whether a command to a log can move one of the deadlines.
 func (c *clock) watches(log string) bool {
-	return slices.ContainsFunc(c.deadlines, func(d consumerserver.Deadline) bool { return d.Type.Log() == log })
+	return slices.ContainsFunc(c.deadlines, func(d Deadline) bool { return d.Type.Log() == log })
 }
 
 // mayBeDueBy reports whether advance has anything to do.
@@ -193,7 +200,7 @@ func (c *clock) fire(
 
 // send returns the outcome of a deadline's command.
 func (c *clock) send(
-	ctx context.Context, deadline consumerserver.Deadline, at firing, due time.Time,
+	ctx context.Context, deadline Deadline, at firing, due time.Time,
 ) (wire.Outcome, error) {
 	body, err := codec.Marshal(deadline.Command)
 	if err != nil {

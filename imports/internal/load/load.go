@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -38,7 +37,7 @@ type Config struct {
 
 	Options
 	// Deadlines are those that the rows can set. They are paused. DeadlineSender signs as the reactors do.
-	Deadlines      []consumerserver.Deadline
+	Deadlines      []Deadline
 	DeadlineSender Sender
 }
 
