@@ -9,10 +9,9 @@ import (
 	"log/slog"
 	"time"
 
-	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/imports/internal/load"
 	"github.com/cqrsflow/cqrsflow/imports/internal/plan"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
@@ -91,7 +90,8 @@ func (c *Checked) run(ctx context.Context, system System, display *cmdline.Displ
 		err = fmt.Errorf("the import has stopped: %w\nRepeat it to continue; no row takes effect twice", err)
 	}
 
-	return &report{Files: c.readings(), Held: c.heldDeadlines(), Report: result}, cmp.Or(opts.refused.finish(), err)
+	err = cmp.Or(opts.refused.finish(), err)
+	return &report{Files: c.readings(), Held: c.heldDeadlines(), Report: result}, err
 }
 
 func readModelsOf(system System) (models []load.ReadModel) {

@@ -48,8 +48,7 @@ func simplifyFormats(book *excelize.File) error {
 	return nil
 }
 
-// The built-in formats of dates and of times, as in ECMA-376, part 1, section 18.8.30. Those from 27 to 36, and from 50
-// on, are for Asian languages.
+// The IDs of the built-in formats of dates and of times. Those from 27 to 36, and from 50 on, are for Asian languages.
 var (
 	builtInDates = []int{
 		14, 15, 16, 17, 22, 27, 28, 29, 30, 31, 36, 50, 51, 52, 53, 54, 57, 58, 71, 72, 73, 74, 77, 81,

@@ -96,23 +96,28 @@ func chooseSheet(book *excelize.File, name string) (string, error) {
 
 // visitRows calls visit for the rows of a sheet, also for empty ones, until it returns false.
 func visitRows(book *excelize.File, sheet string, visit func(cells []string) bool) error {
-	rows, err := book.Rows(sheet)
-	if err == nil {
-		defer func() { _ = rows.Close() }() // It has only read.
+	unreadable := func(err error) error {
+		return fmt.Errorf("%w: read the sheet %q: %w", event.ErrMalformed, sheet, err)
 	}
 
-	for isWanted := true; err == nil && isWanted && rows.Next(); {
-		var cells []string
-		if cells, err = rows.Columns(); err == nil {
-			isWanted = visit(cells)
+	rows, err := book.Rows(sheet)
+	if err != nil {
+		return unreadable(err)
+	}
+	defer func() { _ = rows.Close() }() // It has only read.
+
+	for rows.Next() {
+		cells, err := rows.Columns()
+		if err != nil {
+			return unreadable(err)
+		}
+		if !visit(cells) {
+			break
 		}
 	}
 
-	if err == nil {
-		err = rows.Error()
-	}
-	if err != nil {
-		return fmt.Errorf("%w: read the sheet %q: %w", event.ErrMalformed, sheet, err)
+	if err := rows.Error(); err != nil {
+		return unreadable(err)
 	}
 
 	return nil

@@ -68,7 +68,8 @@ func (c *compareCmd) Run(e *cmdline.Env) error {
 	}
 
 	if c.Whole {
-		defer collectLessOften()()
+		undo := collectLessOften()
+		defer undo()
 	}
 
 	bar := cmdline.NewDisplay(e.Stderr).Bar("replaying", 0)

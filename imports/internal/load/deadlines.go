@@ -74,7 +74,8 @@ func (c *clock) advance(ctx context.Context, until time.Time) error {
 			return nil
 		}
 
-		if c.next = all[0].first(); c.next.After(until) {
+		c.next = all[0].first()
+		if c.next.After(until) {
 			return nil
 		}
 

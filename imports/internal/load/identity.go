@@ -46,7 +46,9 @@ func (r *run) readPastImports(ctx context.Context) (past pastImports, err error)
 }
 
 func (p pastImports) add(op jobs.Operation, tenant string) {
-	if name, _, _ := strings.Cut(op.Details, " with "); op.Imports == nil && p[name] == nil {
+	// A record without Imports has the name only in its details.
+	name, _, _ := strings.Cut(op.Details, " with ")
+	if op.Imports == nil && p[name] == nil {
 		_, command, _ := strings.Cut(name, "/")
 		p[name] = &pastImport{command: command}
 	}

@@ -57,7 +57,8 @@ func (r *reader) fill() (err error) {
 		return nil
 	}
 
-	if r.head, err, _ = r.next(); r.head != nil {
+	r.head, err, _ = r.next()
+	if r.head != nil {
 		r.head.file = r.file
 	}
 

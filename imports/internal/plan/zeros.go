@@ -22,8 +22,8 @@ type Digits []jobs.DigitCounts
 // IsNumber reports whether a text consists of digits.
 func IsNumber(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
 
-// WithoutZeros removes the leading zeros of a whole number.
-func WithoutZeros(number string) string {
+// withoutZeros removes the leading zeros of a whole number.
+func withoutZeros(number string) string {
 	last := len(number) - 1
 	return strings.TrimLeft(number[:last], "0") + number[last:]
 }
@@ -36,7 +36,7 @@ func (d *Digits) Add(key string) {
 		}
 
 		counts := d.at(i)
-		if part == WithoutZeros(part) {
+		if part == withoutZeros(part) {
 			counts.Plain = with(counts.Plain, len(part))
 		} else {
 			counts.Padded = with(counts.Padded, len(part))
@@ -109,7 +109,7 @@ func (d Digits) OtherSpellings(key string) []string {
 }
 
 func spellingsOf(number string, counts jobs.DigitCounts) (spellings []string) {
-	plain := WithoutZeros(number)
+	plain := withoutZeros(number)
 	if slices.Contains(counts.Plain, len(plain)) {
 		spellings = append(spellings, plain)
 	}

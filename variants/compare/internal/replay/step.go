@@ -110,11 +110,9 @@ func (w *whole) endStep() error {
 		w.tally.deadJobs[side] += int64(runtime.TakeDeadJobs())
 		for i := range w.step.decisions[side] {
 			d := &w.step.decisions[side][i]
-			w.tally.add(side, d, w.worlds.types[d.command.Aggregate], i == 0 && w.step.past != nil)
-			if d.panicked != "" && w.tally.variants[side].panicExample == nil {
-				w.tally.variants[side].panicExample = new(w.newExample(w.step.pairOf(d)))
-			}
-
+			isFromOutside := i == 0 && w.step.past != nil
+			w.tally.variants[side].add(&d.result, func() Example { return w.newExample(w.step.pairOf(d)) })
+			w.tally.addToMetrics(side, d, w.worlds.types[d.command.Aggregate], isFromOutside)
 			for _, e := range d.events {
 				w.worlds.grow(len(e.data))
 			}

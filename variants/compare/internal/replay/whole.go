@@ -10,9 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
@@ -51,8 +50,9 @@ type whole struct {
 	accepted spill.Map[repetition]
 	// defaults contains the latest default variants of each log.
 	defaults map[string]wire.DefaultVariants
-	// decisions is odd while a handler runs.
-	decisions atomic.Int64
+	// decisions counts those that have ended, and isDeciding is true while a handler runs. watch reads both.
+	decisions  atomic.Int64
+	isDeciding atomic.Bool
 }
 
 type repetition struct {
@@ -128,12 +128,13 @@ func newWhole(cfg *Config, app inmemory.Config, dir string) *whole {
 	for side := range w.sides {
 		app.Storage = worldStorage{w, side}
 		app.VariantOf = func(t *aggregates.Type, command *wire.Command) string {
-			w.decisions.Or(1)
+			w.isDeciding.Store(true)
 			w.step.mayDiffer = w.step.mayDiffer || t.Name == cfg.Type.Name
 			return w.variantOf(side, t, command)
 		}
 		app.OnDecision = func(command *wire.Command, body proto.Message, outcome inmemory.Result) {
-			w.decisions.Store(w.decisions.Load()&^1 + 2)
+			w.isDeciding.Store(false)
+			w.decisions.Add(1)
 			w.step.add(side, command, body, outcome)
 		}
 		w.sides[side] = inmemory.New(app)
@@ -160,20 +161,25 @@ func (w *whole) watch(ctx context.Context, work func() (*Report, error)) (*Repor
 		ended <- ending{report, err}
 	}()
 
-	for last := int64(0); ; {
+	var last int64
+	var wasDeciding bool
+	for {
 		select {
 		case end := <-ended:
 			return end.report, cmp.Or(ctx.Err(), end.err)
 		case <-time.After(w.cfg.Budget):
+			isDeciding := w.isDeciding.Load()
 			current := w.decisions.Load()
-			if current == last && ctx.Err() != nil { // A transaction or a reactor may never return either.
+			isStalled := current == last && isDeciding == wasDeciding
+			if isStalled && ctx.Err() != nil { // A transaction or a reactor may never return either.
 				return nil, ctx.Err()
 			}
-			if current == last && current%2 == 1 {
+			if isStalled && isDeciding {
 				return nil, fmt.Errorf("a handler has not finished a decision within %v (--budget)", w.cfg.Budget)
 			}
 
 			last = current
+			wasDeciding = isDeciding
 		}
 	}
 }

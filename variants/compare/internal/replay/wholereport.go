@@ -92,18 +92,8 @@ func newWholeTally(cfg *Config) *wholeTally {
 	}
 }
 
-// add counts a decision of a runtime on a stream of a type.
-func (t *wholeTally) add(side int, d *decided, typ *aggregates.Type, isFromOutside bool) {
-	counts := &t.variants[side]
-	if d.rejected {
-		counts.rejected++
-	} else {
-		counts.accepted++
-	}
-	if d.panicked != "" {
-		counts.panics++
-	}
-
+// addToMetrics measures a decision of a runtime on a stream of a type.
+func (t *wholeTally) addToMetrics(side int, d *decided, typ *aggregates.Type, isFromOutside bool) {
 	commandType, _ := typ.CommandOf(d.command.Type)
 	decision := measured{
 		Decision: Decision{Command: d.command, Body: d.body, Rejected: d.rejected, Code: d.code, Events: d.bodies},

@@ -79,7 +79,8 @@ func (w *worlds) get(address event.Address) *worldStream {
 
 	stream := w.recent[address]
 	if stream == nil {
-		if stream = w.older[address]; stream != nil {
+		stream = w.older[address]
+		if stream != nil {
 			delete(w.older, address)
 		} else {
 			stream = w.load(address)
@@ -129,7 +130,7 @@ func (w *worlds) trim() error {
 }
 
 func (w *worlds) spill() {
-	// The database inserts sorted keys much faster.
+	// Sorted keys suit the database, which keeps them in order.
 	streams := slices.SortedFunc(maps.Values(w.older), func(a, b *worldStream) int {
 		return cmp.Or(strings.Compare(a.typ.Name, b.typ.Name), cmp.Compare(a.address.Stream, b.address.Stream))
 	})
@@ -225,8 +226,8 @@ func (s *worldStream) decode(buf []byte) (err error) {
 // each visits all streams that have events in any world, in the order of their types and IDs. decode returns the
 // stream.
 func (w *worlds) each(visit func(typ *aggregates.Type, flags streamFlags, decode func() *worldStream)) error {
-	w.spill()
-	w.spill()
+	w.spill() // the older streams
+	w.spill() // the recent ones
 	err := w.db.scan(func(key, value []byte) error {
 		flags := streamFlags(value[0])
 		if flags&hasEvents == 0 {
