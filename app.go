@@ -124,16 +124,20 @@ func (a *App) Privileged() *App { return &App{hidden.Of(app.Of(a).Privileged())}
 func (a *App) Run(ctx context.Context) error { return wire.OneCategory(app.Of(a).Run(ctx)) }
 
 // Migrate prepares an upgrade or a rollback to this application, while the previous release keeps running. It does what
-// the subcommand `migrate` of package cli does: it creates missing topics, and builds the read models whose versions
-// have changed, without switching readers to them. It returns when they have caught up with the log, which can take as
-// long as a rebuild. If ctx ends first, the next call continues.
+// the subcommand `migrate` of package cli does: it creates missing topics, compares the stored data with what the
+// application computes, and builds the read models whose versions have changed, without switching readers to them. It
+// returns when they have caught up with the log, which can take as long as a rebuild. If ctx ends first, the next call
+// continues the build. The log says what was compared. The environment variables CQRSFLOW_MIGRATE_COMPARE_TIMEOUT,
+// CQRSFLOW_MIGRATE_ACCEPT_PARTIAL and CQRSFLOW_MIGRATE_ACCEPT take the place of the subcommand's flags.
 //
 // Call Migrate instead of Run, in a separate step before you replace the running processes. It needs an external Kafka
 // and PostgreSQL, and ignores Config.Roles. After an error, the previous release keeps working, and this release must
-// not be deployed. Errors wrap [event.ErrConfig] if the release cannot read the log, or has a wrong definition.
+// not be deployed. Errors wrap [event.ErrConfig] if the release cannot read the log, has a wrong definition, needs a
+// higher version number, or could not be compared with all data.
 func (a *App) Migrate(ctx context.Context) error {
 	const skipsTopics = false
-	return wire.OneCategory(app.Of(a).Migrate(ctx, skipsTopics))
+	_, err := app.Of(a).Migrate(ctx, skipsTopics)
+	return wire.OneCategory(err)
 }
 
 // Ready blocks until the App decides commands and its read models are up to date. It does not wait for the backlog of a

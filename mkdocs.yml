@@ -141,6 +141,7 @@ nav:
       - reference/personal-data.md
       - reference/compare.md
       - reference/projection-diff.md
+      - reference/version-check.md
       - reference/experiments.md
       - reference/limits.md
       - reference/compatibility.md

@@ -27,7 +27,7 @@ type devCmd struct {
 }
 
 func newDevCmd(prog *program.Program) devCmd {
-	return devCmd{Settings: allSettings(prog, "Client", "Kafka")}
+	return devCmd{Settings: allSettings(prog, "Client", "Kafka", "Migrate")}
 }
 
 // Run runs all roles on embedded servers. The data stays for the next start.

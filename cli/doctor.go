@@ -19,7 +19,7 @@ type doctorCmd struct {
 }
 
 func newDoctorCmd(prog *program.Program) doctorCmd {
-	return doctorCmd{Settings: allSettings(prog, "embedded", "Operator")}
+	return doctorCmd{Settings: allSettings(prog, "embedded", "Operator", "Migrate")}
 }
 
 func (c *doctorCmd) Run(env *cmdline.Env) error {

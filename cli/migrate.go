@@ -35,7 +35,7 @@ func (c *migrateCmd) Run(env *cmdline.Env) error {
 		return cmdline.UsageError{Err: err}
 	}
 
-	err = application.Migrate(env.Ctx, c.NoTopics)
+	verdict, err := application.Migrate(env.Ctx, c.NoTopics)
 	if env.Ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		fmt.Fprintf(env.Stderr, "%s: stopped; readers still see the active versions, and the next migrate continues\n",
 			env.Name())
@@ -45,6 +45,6 @@ func (c *migrateCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	fmt.Fprintln(env.Stdout, "This release can be deployed. Its processes switch readers to its read models.")
+	fmt.Fprintln(env.Stdout, verdict)
 	return nil
 }

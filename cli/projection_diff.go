@@ -9,7 +9,6 @@ import (
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
 	"github.com/cqrsflow/cqrsflow/internal/cmdline"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
@@ -155,33 +154,6 @@ func printTableDiff(w io.Writer, table consumerserver.TableDiff) {
 	}
 
 	for _, example := range table.Examples {
-		fmt.Fprintln(w, "  "+describeRowDiff(example))
+		fmt.Fprintln(w, "  "+example.String())
 	}
-}
-
-// describeRowDiff returns an example as one line, in which invisible characters can be seen.
-func describeRowDiff(row consumerserver.RowDiff) string {
-	var values []string
-	for _, value := range row.Values {
-		text := oneLine(value.Column)
-		oldValue, newValue := textdiff.Escape(value.Old, value.New)
-		if value.Old != "" && value.New != "" {
-			text += " " + oldValue + " → " + newValue
-		} else if oldValue+newValue != "" {
-			text += " " + oldValue + newValue
-		}
-
-		values = append(values, text)
-	}
-
-	line := string(row.Change)
-	if row.Key != "" {
-		key, _ := textdiff.Escape(row.Key, "")
-		line += " " + key
-	}
-	if len(values) > 0 {
-		line += ": " + strings.Join(values, "; ")
-	}
-
-	return line
 }

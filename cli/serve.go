@@ -13,7 +13,7 @@ type serveCmd struct {
 }
 
 func newServeCmd(prog *program.Program) serveCmd {
-	return serveCmd{Settings: allSettings(prog, "embedded", "Operator")}
+	return serveCmd{Settings: allSettings(prog, "embedded", "Operator", "Migrate")}
 }
 
 // allSettings returns the flags of a subcommand that runs roles: the flags of all sections except the named sections.

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/textfile"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
@@ -314,7 +315,7 @@ func consumersOf(p *program.Program, settings *config.Settings) (all []consumers
 }
 
 func consumerOf(index indexing.Index, settings *config.Settings) consumerserver.Definition {
-	return consumerserver.Definition{
+	definition := consumerserver.Definition{
 		Projection: index.Projection(),
 		Kind:       consumerinfo.Index,
 		Off:        !isConfigured(settings),
@@ -338,4 +339,20 @@ func consumerOf(index indexing.Index, settings *config.Settings) consumerserver.
 			return index.Verify(ctx, store.Pool(), show)
 		},
 	}
+	if index.Custom == nil {
+		return definition
+	}
+
+	definition.Documents = func(
+		ctx context.Context, db pg.DB, version int, events readmodel.EventBatches, visit func(readmodel.Document) error,
+	) (err error) {
+		connected := index
+		if connected.Client, err = connect(settings); err != nil {
+			return err
+		}
+		defer connected.Client.Close()
+
+		return connected.Documents(ctx, db, version, events, visit)
+	}
+	return definition
 }

@@ -28,7 +28,7 @@ type Index struct {
 	Name string
 	// Version is a number from 1 to 999,999. Raise it to rebuild the index after a change of the Definition or the
 	// Documents. The application does not start if the Definition, the joins or the indexed event types have changed
-	// without it, or if the functions return other documents for a sample of the recorded events.
+	// without it, or if the functions return other documents than the index contains.
 	//
 	// If Elasticsearch considers the new Definition invalid, the application does not start either, and the index stays
 	// as it is. If documents of the old index fail in the new one, queries are not switched to it: correct the

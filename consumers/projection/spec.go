@@ -18,8 +18,8 @@ import (
 //
 // Each version of the read model has its own schema, which is the search path of all statements, so name tables without
 // a schema. The functions must be safe for concurrent use, because two versions can be filled at the same time. They
-// must have no effect outside the transaction: to notice a forgotten SchemaVersion, cqrsflow also passes them a sample
-// of earlier events, with invented personal fields, on temporary tables.
+// must have no effect outside the transaction: to notice a forgotten SchemaVersion, cqrsflow passes them all events
+// again, some with invented personal fields, in a temporary version.
 //
 // If the projection receives events of tenants (cqrsflow.Tenants), each table needs the column "tenant text NOT NULL",
 // which must be part of its unique keys. Statements, views and queries need not mention the column: they see only the
@@ -113,6 +113,11 @@ type Spec struct {
 	// ViewColumns are computed columns that the views have in addition to the columns of the tables, written as in a
 	// SELECT: "(state->>'dueAt')::timestamptz AS due_at". Changing them requires no new SchemaVersion.
 	ViewColumns []string
+
+	// VolatileColumns names the columns whose values do not follow from the events, such as the name of the host, as
+	// "column" or "table.column". `cqrsflow migrate`, `verify` and `projection diff` do not compare them. Changing them
+	// requires no new SchemaVersion.
+	VolatileColumns []string
 
 	// RetainedTables names the tables that are filled from outcomes, which Kafka keeps only for a limited time. These
 	// tables are skipped when the read model is compared with the log.

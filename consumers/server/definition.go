@@ -5,6 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/versioncheck"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
@@ -25,6 +26,8 @@ type Definition struct {
 	Subscriber *subscriber.Spec
 	// Verify compares a search index with its lists, if it has any. It is nil for other consumers.
 	Verify func(ctx context.Context, store *Store, progress func(done, total int64)) (Comparison, error)
+	// Documents is set for a custom search index, for the check of version numbers.
+	Documents versioncheck.DocumentSource
 }
 
 // IsIndex reports whether the consumer keeps its documents outside of PostgreSQL.

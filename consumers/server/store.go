@@ -27,8 +27,6 @@ type (
 	Diff = postgres.Diff
 	// TableDiff is the part of a Diff for one table.
 	TableDiff = postgres.TableDiff
-	// RowDiff is an example in a TableDiff.
-	RowDiff = postgres.RowDiff
 	// DiffOptions configures Verifier.Diff.
 	DiffOptions = postgres.DiffOptions
 )

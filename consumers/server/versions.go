@@ -1,21 +1,29 @@
 package server
 
 import (
-	"context"
-
 	"github.com/cqrsflow/cqrsflow/consumers/internal/versioncheck"
 )
 
 type (
-	// VersionedProgram contains the parts of an application that have version numbers.
-	VersionedProgram = versioncheck.Program
 	// VersionChecker finds the version numbers that a release must raise.
 	VersionChecker = versioncheck.Checker
-	// DigestRecorder records what a VersionChecker of the next release needs.
-	DigestRecorder = versioncheck.Recorder
+	// VersionCheck is the result of a VersionChecker.
+	VersionCheck = versioncheck.Result
+	// VersionDifference is a reason to refuse a release.
+	VersionDifference = versioncheck.Difference
 )
 
-// ForgetDigests deletes what all DigestRecorders have recorded.
-func ForgetDigests(ctx context.Context, store *Store) error {
-	return versioncheck.Forget(ctx, store.Pool())
+// VersionChecker returns a checker for the verifier's servers that has the search indexes among the definitions.
+// isPaused reports whether a consumer is paused.
+func (v Verifier) VersionChecker(definitions []Definition, isPaused func(name string) bool) VersionChecker {
+	checker := VersionChecker{Store: v.Store, Runner: v.runnerConfig()}
+	for _, d := range definitions {
+		if d.IsIndex() && !d.Off {
+			index := versioncheck.Index{Projection: d.Projection, Documents: d.Documents}
+			index.IsPaused = isPaused(d.Model.Name())
+			checker.Indexes = append(checker.Indexes, index)
+		}
+	}
+
+	return checker
 }

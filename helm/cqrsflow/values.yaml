@@ -216,6 +216,13 @@ migrate:
   # that the image needs while the running pods continue. It has the settings, Secrets and resources of the role project.
   # Without it, consumers and queries can wait for a whole rebuild (docs/guides/kubernetes.md).
   enabled: true
+  # Time for comparing the image's results with the stored data, such as 4h. If empty: the binary's default, 1h. If data
+  # is left then, the Job fails (docs/guides/upgrades.md).
+  compareTimeout: ""
+  # Deploy even if some data could not be compared.
+  acceptPartial: false
+  # Differences that do not refuse the image, as the Job's log names them, such as [revenue@5d41402a].
+  accept: []
 
 # Seconds that a pod waits at its start for missing servers and topics; /readyz names them.
 startWaitSeconds: 3600

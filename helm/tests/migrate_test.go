@@ -60,6 +60,16 @@ func TestMigrateRunsBeforeUpgradesAndRollbacks(t *testing.T) {
 	}
 }
 
+func TestValuesControlTheComparisonOfMigrate(t *testing.T) {
+	const values = "migrate: {compareTimeout: 1h30m, acceptPartial: true, accept: [revenue@5d41402a, order@5d41402a]}"
+	job := find[batchv1.Job](t, render(t, values), "shop-cqrsflow-migrate")
+
+	const want = " --compare-timeout 1h30m --accept-partial --accept revenue@5d41402a,order@5d41402a"
+	if got := strings.Join(job.Spec.Template.Spec.Containers[0].Args, " "); !strings.HasSuffix(got, want) {
+		t.Errorf("the arguments are %q, want them to end with %q", got, want)
+	}
+}
+
 func TestOnlyAFailureOfTheCommandEndsMigrate(t *testing.T) {
 	spec := find[batchv1.Job](t, render(t), "shop-cqrsflow-migrate").Spec
 	if spec.ActiveDeadlineSeconds != nil {

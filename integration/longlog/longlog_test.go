@@ -336,6 +336,7 @@ func (l *longLogSystem) verify(t *testing.T) {
 		return l.applied(t.Context(), readModels...)
 	})
 	l.client(t, "verify", "order/o-0")
+	l.migrate(t)
 	if l.events > maxVerifiedEvents {
 		t.Logf("with more than %d events, `verify` takes as long as filling the read models did, and is "+
 			"left out", maxVerifiedEvents)
@@ -343,6 +344,17 @@ func (l *longLogSystem) verify(t *testing.T) {
 	}
 
 	l.client(t, "verify")
+}
+
+// migrate compares the running release with all stored data.
+func (l *longLogSystem) migrate(t *testing.T) {
+	report := l.measure(t, "migrate", l.System, t.TempDir(), "migrate")
+	t.Log(report)
+	for _, what := range []string{"the snapshots of order: ", "the list orders: ", "the projection daily_sales: "} {
+		if !strings.Contains(report, what) {
+			t.Errorf("migrate has not compared %q", what)
+		}
+	}
 }
 
 // client runs a command that reads whole topics.

@@ -49,12 +49,23 @@ func TestChangedIndexesAreRefused(t *testing.T) {
 	first.awaitReadModels(2)
 	first.stop()
 
-	const remedy = ": raise its Version, which is 1"
+	const remedy = " computes other values for 2 of 2 compared documents: raise its Version, which is 1"
 	requireRefusal(t, s.migrate(withIndexes(1, doubled)),
-		"of_events computes another value for the field cents"+remedy,
-		"of_states computes another value for the field cents"+remedy)
-	requireRefusal(t, s.migrate(withIndexes(1, withoutGuest)), "the field guest"+remedy)
+		"of_events"+remedy, "booking/b-2@1.0: the field cents 250 → 500",
+		"of_states computes other values for 1 of 2", "booking/b-2: the field cents")
+	requireRefusal(t, s.migrate(withIndexes(1, withoutGuest)),
+		"of_events"+remedy, "of_states"+remedy, "the field guest")
 	require.NoError(t, s.migrate(withIndexes(1, original)))
+	assert.Contains(t, s.log(), "the index of_events: 2 documents")
+	assert.Contains(t, s.log(), "the index of_states: 2 documents")
 	assert.NotContains(t, s.log(), "left out")
 	require.NoError(t, s.migrate(withIndexes(2, doubled)))
+
+	// That release is cancelled.
+	require.NoError(t, s.migrate(withIndexes(2, withoutGuest)))
+	assert.Contains(t, s.log(), "consumer=of_events version=2")
+	s.mustStart(withIndexes(2, withoutGuest))
+	s.await(`SELECT count(*) = 2 FROM cqrsflow_meta.consumers WHERE consumer LIKE 'of%' AND active_version > 2`)
+	require.NoError(t, s.migrate(withIndexes(2, withoutGuest)))
+	assert.Contains(t, s.log(), "the index of_states: 2 documents")
 }

@@ -3,6 +3,8 @@
 package versions_test
 
 import (
+	"cmp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -11,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 )
 
@@ -29,11 +32,10 @@ func TestChangedProjectionsAreRefused(t *testing.T) {
 	s.serve(release{columns: clockColumns})
 
 	for name, changed := range map[string]release{
-		"another value":          {onBooked: insertDouble},
-		"another value in Apply": {onBooked: insertDouble, usesApply: true},
-		"another handler":        {onAnonymized: refund},
-		"fewer rows":             {onAnonymized: `DELETE FROM revenue WHERE id = $1`},
-		"a new column":           {migration: addGross, onBooked: insertGross},
+		"another value":   {onBooked: insertDouble},
+		"another handler": {onAnonymized: refund},
+		"fewer rows":      {onAnonymized: `DELETE FROM revenue WHERE id = $1`},
+		"a new column":    {migration: addGross, onBooked: insertGross},
 		"the same values in other rows": {onBooked: `INSERT INTO revenue (id, cents, has_name)
 			VALUES (translate($1, '12', '21'), $2, $3 <> '')`},
 	} {
@@ -44,7 +46,7 @@ func TestChangedProjectionsAreRefused(t *testing.T) {
 	}
 
 	s.await(`SELECT count(*) = 0 FROM pg_attribute WHERE attname = 'gross'`)
-	s.await(`SELECT count(*) = 0 FROM pg_namespace WHERE nspname LIKE '%sample%'`)
+	s.await(`SELECT count(*) = 0 FROM pg_namespace WHERE nspname ~ 'revenue_v' AND nspname !~ 'v1$'`)
 
 	raised := release{onAnonymized: refund, schemaVersion: 2}
 	require.NoError(t, s.migrate(raised))
@@ -52,7 +54,21 @@ func TestChangedProjectionsAreRefused(t *testing.T) {
 	s.await(`SELECT sum(cents) = 350 FROM cqrsflow_views.revenue`)
 }
 
+func TestAChangedApplyIsRefusedWithTheKeysThatAreNotPersonal(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{usesApply: true})
+
+	requireRefusal(t, s.migrate(release{usesApply: true, onBooked: insertDouble}),
+		raiseSchemaVersion, "changed b-1: cents\n")
+
+	err := s.migrate(release{usesApply: true, onBooked: `INSERT INTO revenue VALUES ($3, $2, $1 <> '')`})
+	requireRefusal(t, err, raiseSchemaVersion, "3 removed, 3 added")
+	assert.NotContains(t, err.Error(), "name of")
+}
+
 func TestCorrectProjectionsAreDeployed(t *testing.T) {
+	const readsFees = `UPDATE revenue SET cents = (SELECT fee FROM public.fees) WHERE id = $1`
+	const stampsRows = `INSERT INTO revenue VALUES ($1, $2, $3 <> '', extract(epoch FROM clock_timestamp()))`
 	for name, c := range map[string]struct {
 		first, second release
 		// between runs after the first release has stopped.
@@ -63,30 +79,34 @@ func TestCorrectProjectionsAreDeployed(t *testing.T) {
 			first:  release{usesApply: true},
 			second: release{usesApply: true, onBooked: `INSERT INTO revenue SELECT $1::text, $2::int, length($3) > 0`},
 		},
-		"live rows that differ from a rebuild": {between: `UPDATE cqrsflow_revenue_v1.revenue SET cents = 0`},
-		"clocks and chance": {
-			first:  release{columns: clockColumns},
-			second: release{columns: clockColumns},
-			between: `UPDATE cqrsflow_meta.digests SET recording = regexp_replace(recording::text,
-				'(revenue.day": \{[^}]*"values": ")', '\1yesterday')::jsonb`,
+		"defaults from clocks and chance": {
+			first:   release{columns: clockColumns + ", n serial", key: "n"},
+			second:  release{columns: clockColumns + ", n serial", key: "n"},
+			between: `UPDATE cqrsflow_revenue_v1.revenue SET day = day - 1, n = n + 10`,
+			leftOut: "revenue.at, revenue.day, revenue.token, revenue.second, revenue.n in the projection revenue",
+		},
+		"a handler that reads the clock": {
+			first:   release{columns: ", second numeric", onBooked: stampsRows},
+			second:  release{columns: ", second numeric", onBooked: stampsRows},
+			leftOut: "revenue.second in the projection revenue",
 		},
 		"a handler that skips erased names": {second: release{onBooked: `INSERT INTO revenue
 			SELECT $1::text, $2::int, true WHERE $3 <> ''`}},
-		"an index and columns for later events": {second: release{migration: addGross + `, ADD n serial, ADD note text;
-			CREATE INDEX ON revenue (cents)`}},
-		"a migration that adapts the rows": {
-			second:  release{migration: `UPDATE revenue SET cents = 2 * cents`, onBooked: insertDouble},
-			leftOut: "00002_change.sql changes existing rows",
+		"an index and columns for later events": {
+			second: release{migration: addGross + `, ADD n serial, ADD note text,
+				ADD twice int GENERATED ALWAYS AS (2 * cents) STORED; CREATE INDEX ON revenue (cents)`},
+			leftOut: "what the new migration files do",
 		},
-		"a table of the application": {
-			first:   release{onAnonymized: `UPDATE revenue SET cents = (SELECT fee FROM public.fees) WHERE id = $1`},
-			second:  release{onAnonymized: `UPDATE revenue SET cents = (SELECT fee FROM public.fees) WHERE id = $1`},
+		"a volatile column": {
+			first:   release{onAnonymized: readsFees},
+			second:  release{onAnonymized: readsFees, volatile: []string{"revenue.cents"}},
 			between: `UPDATE public.fees SET fee = 2`,
-			leftOut: "also depend on public.fees",
+			leftOut: "revenue.cents in the projection revenue, because VolatileColumns",
 		},
 		"the correction of a dead letter": {
-			first:  release{onAnonymized: `UPDATE revenue SET cents = cents / 0 WHERE id = $1`},
-			second: release{onAnonymized: refund},
+			first:   release{onAnonymized: `UPDATE revenue SET cents = cents / 0 WHERE id = $1`},
+			second:  release{onAnonymized: refund},
+			leftOut: "the effects of 1 events in the projection revenue",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -98,16 +118,63 @@ func TestCorrectProjectionsAreDeployed(t *testing.T) {
 			}
 
 			require.NoError(t, s.migrate(c.second))
+			assert.Contains(t, s.log(), "the projection revenue: 3 rows")
 			if c.leftOut == "" {
 				assert.NotContains(t, s.log(), "left out")
 			} else {
 				assert.Contains(t, s.log(), c.leftOut)
 			}
+
+			careless := c.second
+			careless.onBooked = strings.Replace(cmp.Or(c.second.onBooked, insertRevenue), "$1", "'x' || $1", 1)
+			requireRefusal(t, s.migrate(careless), raiseSchemaVersion)
 		})
 	}
 }
 
-func TestTheRunningReleaseRecordsNewEventTypes(t *testing.T) {
+func TestRefusalsOfCorrectProjectionsNameTheWayOut(t *testing.T) {
+	const readsFees = `UPDATE revenue SET cents = (SELECT fee FROM public.fees) WHERE id = $1`
+	for name, c := range map[string]struct {
+		first, second release
+		between, hint string
+	}{
+		"a migration that adapts the rows": {
+			second: release{migration: `UPDATE revenue SET cents = 2 * cents`, onBooked: insertDouble},
+			hint:   "If these files adapt the rows, accept the difference",
+		},
+		"a table of the application": {
+			first:   release{onAnonymized: readsFees},
+			second:  release{onAnonymized: readsFees},
+			between: `UPDATE public.fees SET fee = 2`,
+			hint:    "VolatileColumns",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSystem(t)
+			s.exec(`CREATE TABLE public.fees AS SELECT 1 AS fee`)
+			s.serve(c.first)
+			s.exec(cmp.Or(c.between, "SELECT"))
+
+			c.second.executable = "5d41402a"
+			requireRefusal(t, s.migrate(c.second), "revenue.cents", c.hint, "--accept revenue@5d41402a")
+			require.NoError(t, s.migrateWith(c.second, "ACCEPT=revenue@5d41402a"))
+			s.mustStart(c.second)
+		})
+	}
+}
+
+func TestTheComparisonChangesNoTableOfTheApplication(t *testing.T) {
+	charges := release{onAnonymized: `UPDATE public.fees SET fee = fee + 1 WHERE $1 <> ''`}
+	s := newSystem(t)
+	s.exec(`CREATE TABLE public.fees AS SELECT 0 AS fee`)
+	s.serve(charges)
+
+	require.NoError(t, s.migrate(charges))
+	assert.Contains(t, s.log(), "the projection revenue, because it writes to public.fees")
+	s.await(`SELECT fee = 1 FROM public.fees`)
+}
+
+func TestAChangeIsFoundOnceAnEventShowsIt(t *testing.T) {
 	s := newSystem(t)
 	first := s.mustStart(release{})
 	first.send("b-1", book("ada", 100))
@@ -115,19 +182,29 @@ func TestTheRunningReleaseRecordsNewEventTypes(t *testing.T) {
 	require.NoError(t, s.migrate(release{onAnonymized: refund}), "no event needs the new handler")
 
 	first.send("b-1", &hotelv1.Anonymize{})
-	s.await(`SELECT bool_or(recording->'types' ? 'booking hotel.v1.Anonymized') FROM cqrsflow_meta.digests`)
+	first.send("b-2", book("bea", 250))
+	first.awaitReadModels(3)
 	requireRefusal(t, s.migrate(release{onAnonymized: refund}), raiseSchemaVersion)
 }
 
-func TestDigestsDependOnNoPersonalData(t *testing.T) {
-	storesNames := release{columns: `, name text`, onBooked: `INSERT INTO revenue VALUES ($1, $2, true, $3)`}
+func TestAnErasureHidesOnlyTheColumnsThatDependOnIt(t *testing.T) {
+	const clears = `UPDATE revenue SET name = '' WHERE $1 = 'ada' AND id = 'b-1' OR name ~ '@'`
+	storing := func(values string) release {
+		return release{columns: `, name text`, onForgotten: clears, onBooked: `INSERT INTO revenue VALUES ` + values}
+	}
 	s := newSystem(t)
-	s.serve(storesNames)
-	s.exec(`DELETE FROM cqrsflow_personal_data.keys`)
+	first := s.mustStart(storing(`($1, $2, $3 <> '', $3)`))
+	first.sendUsualCommands()
+	_, err := personaldata.Erase(t.Context(), first.app, "ada")
+	require.NoError(t, err)
+	first.awaitReadModels(usualEvents + 1)
 
-	require.NoError(t, s.migrate(storesNames))
-	storesNames.onBooked = `INSERT INTO revenue VALUES ($1, $2, $3 <> '')`
-	requireRefusal(t, s.migrate(storesNames), "revenue.name")
+	require.NoError(t, s.migrate(storing(`($1, $2, $3 <> '', $3)`)))
+	assert.Contains(t, s.log(), `"revenue.has_name in the projection revenue`)
+
+	err = s.migrate(storing(`($1, $2, $3 <> '', upper($3))`))
+	requireRefusal(t, err, "other values for revenue.name:")
+	assert.NotContains(t, strings.ToLower(err.Error()), "name of", "the message has personal data")
 }
 
 func TestABrokenHandlerForErasuresIsRefusedBeforeTheFirstErasure(t *testing.T) {
@@ -138,7 +215,7 @@ func TestABrokenHandlerForErasuresIsRefusedBeforeTheFirstErasure(t *testing.T) {
 	s := newSystem(t)
 	s.serve(erasing(`UPDATE revenue SET name = NULL WHERE $1 <> ''`))
 
-	requireRefusal(t, s.migrate(erasing("")), "revenue.name after an erasure, which leaves personal data there")
+	requireRefusal(t, s.migrate(erasing("")), "keeps personal data in revenue.name after an erasure")
 	require.NoError(t, s.migrate(erasing(`DELETE FROM revenue WHERE $1 <> ''`)))
 }
 
@@ -162,12 +239,10 @@ func TestTenantsAndBoundariesAreCompared(t *testing.T) {
 	first.stop()
 
 	err = s.migrate(inTenants(release{owner: narrowOwner, onBooked: insertDouble}))
-	require.NotContains(t, s.log(), "left out")
 	requireRefusal(t, err, raiseListVersion, raiseSchemaVersion)
 	require.NoError(t, s.migrate(inTenants(release{})))
 	assert.NotContains(t, s.log(), "left out")
 
-	s.forgetDigests()
 	requireRefusal(t, s.migrate(inTenants(release{owner: narrowOwner})), "umbra/booking/b-1")
 	s.exec(`INSERT INTO cqrsflow_meta.dropped (consumer, version, aggregate, source, partition, "offset", stream,
 		reason, attempts) VALUES ('bookings', 1, 'reception', 'events', 0, 1, 'umbra/booking/b-1', 'a test', 1)`)

@@ -40,6 +40,9 @@ type release struct {
 	onForgotten string
 	// usesApply makes the projection run the same handlers in Spec.Apply.
 	usesApply bool
+	// volatile is Spec.VolatileColumns, and name replaces the name of the projection.
+	volatile []string
+	name     string
 
 	options []decider.Option
 	more    []cqrsflow.Part
@@ -111,7 +114,9 @@ func (r release) revenue() projection.Spec {
 		files["00002_change.sql"] = file(r.migration)
 	}
 
-	spec := projection.Spec{Name: "revenue", SchemaVersion: cmp.Or(r.schemaVersion, 1), Migrations: files}
+	name := cmp.Or(r.name, "revenue")
+	spec := projection.Spec{Name: name, SchemaVersion: cmp.Or(r.schemaVersion, 1), Migrations: files}
+	spec.SQLViews, spec.VolatileColumns = map[string]string{name: "revenue"}, r.volatile
 	spec.On = []projection.Handler{
 		projection.On(func(q *pgx.Batch, _ *event.Recorded, forgotten *decider.Forgotten) {
 			if r.onForgotten != "" {

@@ -13,9 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata"
@@ -54,18 +56,17 @@ func requireRefusal(t *testing.T, err error, texts ...string) {
 func TestChangedStatesViewsAndRelationsAreRefused(t *testing.T) {
 	s := newSystem(t)
 	s.serve(release{})
-	s.forgetDigests()
 
 	for _, c := range []struct {
 		name    string
 		release release
 		want    []string
 	}{
-		{"a handler", release{afterBooked: addFee}, []string{raiseVersion, "priceCents of booking/b-"}},
+		{"a handler", release{afterBooked: addFee}, []string{raiseVersion, "3 of 3", "b-1: the field priceCents"}},
 		{"a handler and the other number", release{afterBooked: addFee, listVersion: 2}, []string{raiseVersion}},
 		{"a view", release{view: hidePrice}, []string{raiseListVersion, "priceCents"}},
 		{"a view of personal data", release{view: func(s *hotelv1.Booking) { s.Contact = nil }}, []string{"contact"}},
-		{"a relation", release{owner: narrowOwner}, []string{raiseListVersion, "the relation owner of booking/b-2"}},
+		{"a relation", release{owner: narrowOwner}, []string{raiseListVersion, "booking/b-2: the relation owner"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			err := s.migrate(c.release)
@@ -88,33 +89,53 @@ func TestChangedStatesViewsAndRelationsAreRefused(t *testing.T) {
 	s.await(`SELECT owner = '' FROM cqrsflow_views.bookings WHERE id = 'b-2'`)
 }
 
-func TestAVersionThatMigrateHasBuiltIsCompared(t *testing.T) {
+func TestACancelledReleaseDoesNotRefuseTheNext(t *testing.T) {
 	s := newSystem(t)
 	s.serve(release{})
-	require.NoError(t, s.migrate(release{listVersion: 2, schemaVersion: 2}))
+	adding := func(r release, added release) release {
+		added.name = "added"
+		r.more = []cqrsflow.Part{projection.Part(added.revenue())}
+		return r
+	}
+	const sums = `SELECT (SELECT sum(cents) FROM cqrsflow_views.revenue) = 420
+		AND (SELECT sum(cents) FROM cqrsflow_views.added) = 420
+		AND (SELECT sum((state->>'priceCents')::int) FROM cqrsflow_views.bookings) = 420`
 
-	changed := release{listVersion: 2, view: hidePrice, schemaVersion: 2, onBooked: insertDouble}
-	requireRefusal(t, s.migrate(changed), "ListVersion, which is 2", "SchemaVersion, which is 2")
+	otherRows := release{listVersion: 2, view: hidePrice, schemaVersion: 2, onBooked: insertDouble}
+	require.NoError(t, s.migrate(adding(otherRows, release{onBooked: insertDouble})))
+	otherTables := release{listVersion: 2, view: hidePrice, schemaVersion: 2, columns: ", note text"}
+	require.NoError(t, s.migrate(adding(otherTables, release{columns: ", note text"})))
+	require.NoError(t, s.migrate(adding(otherRows, release{onBooked: insertDouble})))
+
+	corrected := adding(release{listVersion: 2, schemaVersion: 2}, release{})
+	_, err := s.start(corrected)
+	requireRefusal(t, err, "run `cqrsflow migrate`")
+
+	require.NoError(t, s.migrate(corrected))
+	s.mustStart(corrected)
+	s.await(sums)
+
+	requireRefusal(t, s.migrate(adding(release{listVersion: 2, schemaVersion: 2}, release{onBooked: insertDouble})),
+		"the projection added", raiseSchemaVersion)
 }
 
-func TestARetiredVersionCountsOnlyIfTheReleaseWouldContinueIt(t *testing.T) {
+func TestARetiredVersionThatDiffersIsBuiltAgain(t *testing.T) {
 	s := newSystem(t)
 	s.serve(release{})
 	second := s.mustStart(release{listVersion: 2})
 	s.await(`SELECT state = 'retired' FROM cqrsflow_meta.versions WHERE consumer = 'bookings' AND version = 1`)
 	second.stop()
-	s.forgetDigests()
-	requireRefusal(t, s.migrate(release{view: hidePrice}), raiseListVersion)
 
-	// This is the state after a rebuild has repaired rows that somebody had edited.
-	s.exec(`UPDATE cqrsflow_bookings_v1.states SET owner = 'nobody';
-		UPDATE cqrsflow_meta.versions SET schema_version = schema_version + 1
-		WHERE consumer = 'bookings' AND version = 1`)
-	require.NoError(t, s.migrate(release{listVersion: 2}))
+	require.NoError(t, s.migrate(release{}))
+	s.await(`SELECT state = 'building' FROM cqrsflow_meta.versions WHERE consumer = 'bookings' AND version = 1`)
+
+	require.NoError(t, s.migrate(release{view: hidePrice}))
+	s.mustStart(release{view: hidePrice})
+	s.await(`SELECT count(*) = 3 FROM cqrsflow_views.bookings WHERE coalesce(state->>'priceCents', '0') = '0'`)
 }
 
 func TestEveryRowIsCompared(t *testing.T) {
-	const streams = 260 // more than the sample and the first pages
+	const streams = 1100 // more than two pages
 	s := newSystem(t)
 	first := s.mustStart(release{})
 	client, err := cqrsflow.Client(first.app, first.release.aggregate())
@@ -131,47 +152,110 @@ func TestEveryRowIsCompared(t *testing.T) {
 	first.send("z", book("ada", 999))
 	first.awaitReadModels(streams + 1)
 	first.stop()
-	s.forgetDigests()
 
 	requireRefusal(t, s.migrate(release{owner: narrowOwner}), raiseListVersion, "booking/z")
+	requireRefusal(t, s.migrate(release{onBooked: `INSERT INTO revenue VALUES ($1, least($2, 900), $3 <> '')`}),
+		raiseSchemaVersion, fmt.Sprintf("1 of %d rows changed", streams+1))
 	require.NoError(t, s.migrate(release{}))
-	assert.Contains(t, s.log(), fmt.Sprintf(`what="the list bookings" streams=%d`, streams+1))
+	assert.Contains(t, s.log(), fmt.Sprintf(`what="the list bookings: %d rows"`, streams+1))
+	assert.Contains(t, s.log(), fmt.Sprintf(`what="the projection revenue: %d rows"`, streams+1))
 }
 
-func TestAnAggregateWithoutAListIsComparedWithItsDigests(t *testing.T) {
+// counters is a release without a list and without personal data, so its first snapshots are ten minutes away. Each
+// Anonymize adds the fee to a text, and a Book is rejected with that text.
+func counters(executable string, fee int64, version uint32) (release, *decider.Aggregate[*hotelv1.Commented]) {
+	aggregate := decider.New[*hotelv1.Commented]("booking", decider.Version(version),
+		decider.Handle(func(decider.CommandInfo, *hotelv1.Commented, *hotelv1.Anonymize) (decider.Events, error) {
+			return decider.Events{&hotelv1.Anonymized{}}, nil
+		}),
+		decider.Handle(func(_ decider.CommandInfo, s *hotelv1.Commented, _ *hotelv1.Book) (decider.Events, error) {
+			return nil, event.Reject("state", "the text is "+s.Text)
+		}),
+		decider.Apply(func(s *hotelv1.Commented, _ *hotelv1.Anonymized) { s.Text += fmt.Sprint(fee) }))
+	return release{executable: executable, only: []cqrsflow.Part{cqrsflow.Aggregate(aggregate)}}, aggregate
+}
+
+// startCounters starts the counters, and returns a function that sends a command to the stream c-1.
+func (s *system) startCounters(executable string, fee int64, roles ...string) (*running, func(proto.Message) error) {
+	r, aggregate := counters(executable, fee, 1)
+	started := s.mustStart(r, roles...)
+	client, err := cqrsflow.Client(started.app, aggregate)
+	require.NoError(s.t, err)
+	return started, func(command proto.Message) error {
+		_, err := client.Do(s.t.Context(), "c-1", command)
+		return err
+	}
+}
+
+func TestAnAggregateWithoutAListIsComparedBeforeItsFirstSnapshot(t *testing.T) {
 	s := newSystem(t)
-	s.serve(release{hasNoList: true})
+	s.dataDir = t.TempDir()
+	first, send := s.startCounters("first", 1)
+	require.NoError(t, send(&hotelv1.Anonymize{}))
+
+	careless, _ := counters("careless", 2, 1)
+	requireRefusal(t, s.migrate(careless), raiseVersion, `booking/c-1: the field text "1" → "2"`)
+
+	correct, _ := counters("correct", 1, 1)
+	require.NoError(t, s.migrate(correct))
+	assert.Contains(t, s.log(), "the snapshots of booking: 1 snapshots")
+	require.NoError(t, send(&hotelv1.Anonymize{}))
+	first.stop()
+
+	s.startCounters("correct", 1)
+	assert.NotContains(t, s.log(), "discarding the local store")
+}
+
+func TestStatesThatNothingHasComparedAreComputedAgain(t *testing.T) {
+	for _, usesMigrate := range []bool{true, false} {
+		t.Run(fmt.Sprint("with migrate: ", usesMigrate), func(t *testing.T) {
+			s := newSystem(t)
+			s.dataDir = t.TempDir()
+			first, send := s.startCounters("first", 1)
+			require.NoError(t, send(&hotelv1.Anonymize{}))
+			first.stop()
+
+			if usesMigrate {
+				changed, _ := counters("second", 2, 1)
+				require.NoError(t, s.migrate(changed))
+				assert.Contains(t, s.log(), "computes them again")
+			}
+
+			second, send := s.startCounters("second", 2)
+			require.ErrorContains(t, send(&hotelv1.Book{}), "the text is 2")
+			second.stop()
+
+			s.startCounters("second", 2)
+			assert.NotContains(t, s.log(), "discarding the local store", "a restart")
+		})
+	}
+}
+
+func TestOnlyAListStoresViews(t *testing.T) {
+	s := newSystem(t)
+	s.mustStart(release{hasNoList: true}).sendUsualCommands()
 
 	requireRefusal(t, s.migrate(release{hasNoList: true, afterAnonymized: addFee}), raiseVersion)
-	require.NoError(t, s.migrate(release{hasNoList: true, view: hidePrice}), "nothing stores the views")
+	require.NoError(t, s.migrate(release{hasNoList: true, view: hidePrice}))
 }
 
 func TestAProcessWithoutPostgreSQLComparesTheSnapshots(t *testing.T) {
 	s := newSystem(t)
-	counters := func(fee int64, version uint32) *decider.Aggregate[*hotelv1.Commented] {
-		return decider.New[*hotelv1.Commented]("booking", decider.Version(version),
-			decider.Handle(func(decider.CommandInfo, *hotelv1.Commented, *hotelv1.Anonymize) (decider.Events, error) {
-				return decider.Events{&hotelv1.Anonymized{}}, nil
-			}),
-			decider.Apply(func(s *hotelv1.Commented, _ *hotelv1.Anonymized) { s.Text += fmt.Sprint(fee) }))
-	}
 	releaseWith := func(fee int64, version uint32) release {
-		return release{only: []cqrsflow.Part{cqrsflow.Aggregate(counters(fee, version))}}
+		r, _ := counters("", fee, version)
+		return r
 	}
 
 	require.NoError(t, s.migrate(releaseWith(1, 1))) // for the topics
 	s.config.Postgres = nil
 	s.config.Processor.SnapshotEvents = 1
-	first := s.mustStart(releaseWith(1, 1), "command")
-	client, err := cqrsflow.Client(first.app, counters(1, 1))
-	require.NoError(t, err)
-	_, err = client.Do(t.Context(), "c-1", &hotelv1.Anonymize{})
-	require.NoError(t, err)
+	first, send := s.startCounters("", 1, "command")
+	require.NoError(t, send(&hotelv1.Anonymize{}))
 	s.awaitSnapshot("c-1")
 	first.stop()
 
-	_, err = s.start(releaseWith(2, 1), "command")
-	requireRefusal(t, err, raiseVersion, "the field text of booking/c-1")
+	_, err := s.start(releaseWith(2, 1), "command")
+	requireRefusal(t, err, raiseVersion, "booking/c-1: the field text")
 	s.mustStart(releaseWith(1, 1), "command").stop()
 	s.mustStart(releaseWith(2, 2), "command")
 }
@@ -205,17 +289,48 @@ func TestRowsThatRightlyDifferAreLeftOut(t *testing.T) {
 	first.awaitReadModels(usualEvents + 1)
 	first.stop()
 
-	// b-1 is erased, an event of b-2 is dropped, and the history lacks an event of b-3.
-	s.exec(`UPDATE cqrsflow_bookings_v1.states SET state = '{}', owner = 'nobody';
+	// b-1 is erased, and an event of b-2 is dropped.
+	s.exec(`UPDATE cqrsflow_bookings_v1.states SET state = '{}', owner = 'nobody' WHERE id <> 'b-3';
 		INSERT INTO cqrsflow_meta.dropped (consumer, version, aggregate, source, partition, "offset", stream, reason,
-			attempts) VALUES ('bookings', 1, 'booking', 'events', 0, 1, 'b-2', 'a test', 1);
-		DELETE FROM cqrsflow_history_v1.events WHERE stream = 'b-3' AND version = 2`)
+			attempts) VALUES ('bookings', 1, 'booking', 'events', 0, 1, 'b-2', 'a test', 1)`)
 	require.NoError(t, s.migrate(release{}))
-	assert.Contains(t, s.log(), `what="3 streams of the list bookings"`)
-	assert.Contains(t, s.log(), `what="the event type hotel.v1.Booked in the list bookings"`)
+	assert.Contains(t, s.log(), "the list bookings: 1 rows")
+	assert.Contains(t, s.log(), "1 rows in the list bookings, because their personal data has been erased")
+	assert.Contains(t, s.log(), "1 rows in the list bookings, because an operator has dropped")
 
 	s.exec(`DELETE FROM cqrsflow_meta.dropped`)
 	requireRefusal(t, s.migrate(release{}), "booking/b-2")
+}
+
+func TestEventsThatTheHistoryLacksAreReadFromTheLog(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{})
+	s.exec(`DELETE FROM cqrsflow_history_v1.events WHERE stream = 'b-3' AND version = 2`)
+
+	requireRefusal(t, s.migrate(release{afterAnonymized: addFee}), raiseVersion, "booking/b-3")
+	require.NoError(t, s.migrate(release{}))
+	assert.Contains(t, s.log(), "the list bookings: 3 rows")
+}
+
+func TestAHandlerThatPanicsAtARecordedEventIsRefused(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{})
+
+	panics := release{afterAnonymized: func(*hotelv1.Booking) { panic("a bug") }}
+	requireRefusal(t, s.migrate(panics), "booking/b-3", "panicked")
+}
+
+func TestTheOrderOfAMapRefusesNoRelease(t *testing.T) {
+	inAnyOrder := release{afterBooked: func(s *hotelv1.Booking) {
+		for name := range map[string]bool{"a": true, "b": true} {
+			s.Companions = append(s.Companions, &hotelv1.Companion{GuestId: name})
+		}
+	}}
+	s := newSystem(t)
+	s.serve(release{afterBooked: func(s *hotelv1.Booking) { s.Companions = []*hotelv1.Companion{{GuestId: "c"}} }})
+
+	require.NoError(t, s.migrate(inAnyOrder))
+	assert.Contains(t, s.log(), "the field companions in the list bookings")
 }
 
 func TestAHandlerThatReadsTheClockHidesOnlyThatField(t *testing.T) {
@@ -226,9 +341,8 @@ func TestAHandlerThatReadsTheClockHidesOnlyThatField(t *testing.T) {
 
 	requireRefusal(t, s.migrate(release{afterBooked: stamp, afterAnonymized: addFee}), raiseVersion, "priceCents")
 	require.NoError(t, s.migrate(release{afterBooked: stamp}))
-	assert.Contains(t, s.log(), `what="the field anonymizeAt of the aggregate booking"`)
+	assert.Contains(t, s.log(), "the field anonymizeAt in the list bookings")
 
-	s.forgetDigests()
 	requireRefusal(t, s.migrate(release{afterBooked: stamp, view: hidePrice}), raiseListVersion)
 }
 
@@ -252,10 +366,43 @@ func TestAnExecutableThatHasServedStarts(t *testing.T) {
 	s.mustStart(first)
 }
 
+func TestAnUnfinishedCheckFailsUnlessItIsAccepted(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{})
+	careless := release{executable: "careless", afterBooked: addFee}
+
+	requireRefusal(t, s.migrateWith(careless, "COMPARE_TIMEOUT=0s"),
+		"the list bookings (nothing was compared): the time limit has ended", "the projection revenue",
+		"the snapshots of booking", "--compare-timeout", "--accept-partial")
+	requireRefusal(t, s.migrateWith(careless, "ACCEPT_PARTIAL=true"), raiseVersion)
+
+	require.NoError(t, s.migrateWith(careless, "COMPARE_TIMEOUT=0s", "ACCEPT_PARTIAL=true"))
+	assert.Contains(t, s.log(), "not compared with this release")
+	s.mustStart(careless)
+}
+
+func TestAnAcceptedDifferenceAppliesToOneExecutableAndOnePart(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{})
+	changed := release{executable: "5d41402a", view: hidePrice, onBooked: insertDouble}
+	const both = "bookings@5d41402a,revenue@5d41402a"
+
+	requireRefusal(t, s.migrate(changed), "--accept "+both)
+	requireRefusal(t, s.migrateWith(changed, "ACCEPT=revenue@5d41402a"), raiseListVersion)
+	_, err := s.start(changed)
+	requireRefusal(t, err, "cqrsflow migrate --accept "+both)
+
+	require.NoError(t, s.migrateWith(changed, "ACCEPT="+both))
+	s.mustStart(changed).stop()
+
+	changed.executable = "7d793037"
+	requireRefusal(t, s.migrateWith(changed, "ACCEPT="+both), "revenue@7d793037")
+}
+
 func TestARollbackDoesNotWaitForTheCheck(t *testing.T) {
 	s := newSystem(t)
 	s.serve(release{executable: "first"})
-	s.mustStart(release{executable: "second"}, "command").stop() // This role records no digests.
+	s.mustStart(release{executable: "second"}, "command").stop()
 
 	var folded atomic.Int64
 	countStored := func(booking *hotelv1.Booking) {
@@ -307,7 +454,8 @@ func TestAReleaseWhoseCheckCannotRunStarts(t *testing.T) {
 	s.exec(`ALTER VIEW cqrsflow_views.all_history_events_with_deleted RENAME COLUMN tenant TO other`)
 
 	s.mustStart(release{view: hidePrice}, "api")
-	assert.Contains(t, s.log(), "cannot run")
+	assert.Contains(t, s.log(), "not compared with this release")
+	assert.Contains(t, s.log(), "a start does not compare everything")
 }
 
 func TestProcessesThatStartTogetherGetTheSameResult(t *testing.T) {

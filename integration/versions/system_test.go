@@ -4,6 +4,7 @@
 package versions_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -37,6 +39,8 @@ type system struct {
 	keys      string
 	db        *pgxpool.Pool
 	hasTopics bool
+	// dataDir, if set, keeps the local stores from one process to the next.
+	dataDir string
 	// logFile has the log of the latest App.
 	logFile string
 }
@@ -83,7 +87,7 @@ func (s *system) newApp(r release, roles ...string) *cqrsflow.App {
 
 	config := s.config
 	config.Logger = slog.New(slog.NewTextHandler(log, nil))
-	config.DataDir = s.t.TempDir()
+	config.DataDir = cmp.Or(s.dataDir, s.t.TempDir())
 	config.ProcessRoles = roles
 	app, err := cqrsflow.New(config, r.parts(s.keys)...)
 	require.NoError(s.t, err)
@@ -99,6 +103,17 @@ func (s *system) log() string {
 func (s *system) migrate(r release) error {
 	s.hasTopics = true
 	return s.newApp(r).Migrate(s.t.Context())
+}
+
+// migrateWith is migrate with some settings, such as "ACCEPT_PARTIAL=true".
+func (s *system) migrateWith(r release, settings ...string) error {
+	for _, setting := range settings {
+		name, value, _ := strings.Cut(setting, "=")
+		s.t.Setenv("CQRSFLOW_MIGRATE_"+name, value)
+		defer func() { require.NoError(s.t, os.Unsetenv("CQRSFLOW_MIGRATE_"+name)) }()
+	}
+
+	return s.migrate(r)
 }
 
 // running is a process that has started.
@@ -170,6 +185,7 @@ func (r *running) awaitReadModels(events int) {
 	r.await(fmt.Sprintf(`SELECT count(*) = %d AND max(event_offset) < ALL (
 		SELECT coalesce(next_offset, 0) FROM cqrsflow_meta.consumers c
 		LEFT JOIN cqrsflow_meta.checkpoints p ON p.consumer = c.consumer AND source = 'events'
+			AND p.version = c.active_version
 		WHERE c.consumer IN ('bookings', 'revenue', 'of_events', 'of_states'))
 		FROM cqrsflow_views.all_history_events_with_deleted`, events))
 }
@@ -183,6 +199,3 @@ func (s *system) await(query string) {
 }
 
 func (s *system) exec(statement string) { pgtest.Exec(s.t, s.db, statement) }
-
-// forgetDigests leaves the database as a version of cqrsflow without digests would.
-func (s *system) forgetDigests() { s.exec(`DELETE FROM cqrsflow_meta.digests`) }

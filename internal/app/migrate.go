@@ -12,11 +12,11 @@ import (
 )
 
 // Migrate prepares the servers for a deployment of the program, while another release may still be running. It applies
-// the topology unless skipsTopics is true, makes the checks of a start, and builds the read models that the program
-// needs. It must be called instead of Run, and only once.
-func (a *App) Migrate(ctx context.Context, skipsTopics bool) error {
+// the topology unless skipsTopics is true, makes the checks of a start, compares the program with the stored data, and
+// builds the read models that the program needs. It must be called instead of Run, and only once.
+func (a *App) Migrate(ctx context.Context, skipsTopics bool) (Verdict, error) {
 	if a.run.hasBegun.Swap(true) {
-		return errors.New("cqrsflow: Migrate needs an App that has not run")
+		return Verdict{}, errors.New("cqrsflow: Migrate needs an App that has not run")
 	}
 	defer close(a.run.ended)
 
@@ -27,36 +27,40 @@ func (a *App) Migrate(ctx context.Context, skipsTopics bool) error {
 	a.options.Embedding = nil
 	const embed = false
 	if err := a.program.Check(a.settings, embed); err != nil {
-		return err
+		return Verdict{}, err
 	}
 
 	group := lifecycle.New(lifecycle.Config{Logger: a.options.Logger})
-	err := a.migrate(ctx, group, skipsTopics)
-	return errors.Join(err, stopNow(group))
+	verdict, err := a.migrate(ctx, group, skipsTopics)
+	if err == nil && !a.options.Standalone { // The subcommand prints it.
+		verdict.Log(a.options.Logger)
+	}
+
+	return verdict, errors.Join(err, stopNow(group))
 }
 
 // migrate takes the first four steps of start, but then builds the read models instead of starting a role.
-func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics bool) error {
+func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics bool) (verdict Verdict, _ error) {
 	host, err := a.newHost(group)
 	if err != nil {
-		return err
+		return verdict, err
 	}
 
 	ports, portsErr := openPorts(host)
 	_, featuresErr := prepareFeatures(a.program, host) // There are no servers to start without an Embedding.
 	if err := errors.Join(portsErr, featuresErr); err != nil {
-		return err
+		return verdict, err
 	}
 
 	measured := newProcessMetrics()
 	env, err := a.newEnv(ctx, host, ports, measured)
 	if err != nil {
-		return err
+		return verdict, err
 	}
 
 	features, err := openFeatures(ctx, a.program, env)
 	if err != nil {
-		return err
+		return verdict, err
 	}
 
 	const decides = false
@@ -66,54 +70,45 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 		// retention of clear text, even though it is refused.
 		checkSchemas := func() (evolution.Result, error) { return history.Check(ctx, a.program.Described(decides)) }
 		if _, err := retry(ctx, env, checkSchemas); err != nil {
-			return err
+			return verdict, err
 		}
 
 		if err := retryStep(ctx, env, func() error { return a.applyTopology(ctx, env) }); err != nil {
-			return err
+			return verdict, err
 		}
 	}
 
 	verified, err := a.verifyLog(ctx, env, measured)
 	if err != nil {
-		return err
+		return verdict, err
 	}
 
 	if _, err := features.connect(ctx, env); err != nil {
-		return err
+		return verdict, err
 	}
 
 	// This check comes before any version is requested, so that a rollback that cannot work changes nothing.
 	checkReadable := func() error { return history.CheckReadable(ctx, a.program.Described(decides), features.vault) }
 	if err := retryStep(ctx, env, checkReadable); err != nil {
-		return err
+		return verdict, err
 	}
 
-	isRollback, err := a.checkVersionsInMigrate(ctx, env, features)
-	if err != nil {
-		return err
+	if verdict, err = a.checkVersionsInMigrate(ctx, env, features); err != nil {
+		return verdict, err
 	}
 
 	groups, err := retry(ctx, env, func() (*consumerserver.Groups, error) {
 		return consumerserver.Open(ctx, env, a.consumersConfig(verified, features))
 	})
 	if err != nil {
-		return err
+		return verdict, err
 	}
 
-	err = groups.Build(ctx)
-
-	// The next release may continue the versions that have been built, even if this one is never deployed. After a
-	// rollback, the role project records the digests, so that nobody waits for that.
-	if recorder := a.newRecorder(env, groups.Store); recorder != nil && !isRollback {
-		recorder.Update(ctx)
+	if err := groups.Build(ctx); err != nil {
+		return verdict, err
 	}
 
-	if err != nil {
-		return err
-	}
-
-	return retryStep(ctx, env, checkReadable) // The running release has written further events meanwhile.
+	return verdict, retryStep(ctx, env, checkReadable) // The running release has written further events meanwhile.
 }
 
 // applyTopology does what `cqrsflow topology apply` does. verifyLog then reports the problems that remain.

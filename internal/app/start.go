@@ -67,7 +67,8 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*system, error
 		return nil, err
 	}
 
-	if err := a.checkVersionsAtStart(ctx, env, features); err != nil {
+	uncomparedLogs, err := a.checkVersionsAtStart(ctx, env, features)
+	if err != nil {
 		return nil, err
 	}
 
@@ -93,11 +94,12 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*system, error
 	// 5. The roles "command", "project" and "react".
 	if env.Has(config.RoleCommand) {
 		role := producerserver.Config{
-			Logs:        prog.Logs,
-			Topics:      verified.topics,
-			TopicIDs:    verified.topicIDs,
-			Vault:       features.vault,
-			Experiments: features.experiments,
+			Logs:           prog.Logs,
+			Topics:         verified.topics,
+			TopicIDs:       verified.topicIDs,
+			Vault:          features.vault,
+			Experiments:    features.experiments,
+			UncomparedLogs: uncomparedLogs,
 		}
 		if err := retryStep(ctx, env, func() error { return startProcessor(ctx, env, role) }); err != nil {
 			return nil, err
@@ -106,9 +108,6 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*system, error
 
 	warnIfSubscribersCannotSign(prog, env)
 	groups.Start()
-	if recorder := a.newRecorder(env, groups.Store); recorder != nil {
-		group.Go(lifecycle.Checkpoint, "digests", recorder.Run)
-	}
 
 	// 6. The publisher, which sends commands, and the read side, which runs queries.
 	// If no role publishes for its callers, the application's first command starts the publisher.

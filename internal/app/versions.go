@@ -9,116 +9,211 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
-// This file refuses a release that needs a higher version number. Package versioncheck does the comparisons.
+// This file decides when a release is compared with the stored data. Package versioncheck does the comparisons, and
+// verdict.go describes their result.
 
-// The times that the check may take.
 const (
-	startCheckTime   = 5 * time.Second
-	migrateCheckTime = 2 * time.Minute
+	// startCheckTime limits the comparison at the start of an executable that `migrate` has not passed.
+	startCheckTime = 10 * time.Second
+	// startWaitTime is how long such a start waits for the comparison of another process.
+	startWaitTime = 30 * time.Second
+	// optionalConnectTime is how long the role "command" tries to reach PostgreSQL.
+	optionalConnectTime = 5 * time.Second
 )
 
 // withoutDatabase ends the name under which an executable has served after a check without PostgreSQL. A process of the
 // same executable that has the database must still compare the read models.
 const withoutDatabase = "/snapshots"
 
-// checkVersionsAtStart runs the short check, unless the executable has served before. A restart and a rollback must
-// always succeed.
-func (a *App) checkVersionsAtStart(ctx context.Context, env *process.Env, features *features) error {
-	if !env.Has(config.RoleCommand, config.RoleProject, config.RoleAPI) || isDisposable(env) {
-		return nil
+// release is this executable, and what the system has recorded of executables.
+type release struct {
+	executable string
+	marks      *consumerstate.Topic
+	consumerstate.Releases
+}
+
+func readRelease(ctx context.Context, env *process.Env) (*release, error) {
+	executable, err := process.Executable()
+	if err != nil {
+		return nil, err
 	}
 
-	checker, ok := a.newVersionChecker(env, features)
-	if !ok {
-		return nil
+	r := &release{executable: executable, marks: consumerstate.New(env.Client, env.Kafka, env.Settings.General.Prefix)}
+	r.Releases, err = retry(ctx, env, func() (consumerstate.Releases, error) { return r.marks.Releases(ctx) })
+	return r, err
+}
+
+// hasServed reports whether a process with at least the same checks has started with the executable.
+func (r *release) hasServed(needsDatabase bool) bool {
+	return slices.Contains(r.Served, r.executable) ||
+		(!needsDatabase && slices.Contains(r.Served, r.executable+withoutDatabase))
+}
+
+// isRollback reports whether the executable has served, and another one has begun to serve after it.
+func (r *release) isRollback() bool {
+	const needsDatabase = true
+	return r.hasServed(needsDatabase) &&
+		strings.TrimSuffix(r.Served[len(r.Served)-1], withoutDatabase) != r.executable
+}
+
+// checkVersionsAtStart compares as much as a short time allows, unless `migrate` has passed the executable, or it has
+// served before. It returns the logs whose local stores can have states that nothing has compared.
+func (a *App) checkVersionsAtStart(
+	ctx context.Context, env *process.Env, features *features,
+) (uncomparedLogs []string, _ error) {
+	if !env.Has(config.RoleCommand, config.RoleProject, config.RoleAPI) || isDisposable(env) {
+		return nil, nil
+	}
+
+	if _, err := process.Executable(); err != nil {
+		env.Log.Warn("the check of version numbers cannot run", "error", err)
+		return nil, nil
+	}
+
+	r, err := readRelease(ctx, env)
+	if err != nil {
+		return nil, err
+	}
+
+	pass, hasPassed := r.Passed[r.executable]
+	uncomparedLogs = pass.UncomparedLogs
+	if !hasPassed {
+		uncomparedLogs = a.logsWithoutLists()
 	}
 
 	// The role "command" must be able to start while PostgreSQL is down.
 	needsDatabase := env.Has(config.RoleProject, config.RoleAPI)
-	names := []string{checker.Executable}
+	if r.hasServed(needsDatabase) {
+		return uncomparedLogs, nil
+	}
+
+	if !hasPassed {
+		if err := a.checkBriefly(ctx, env, features, r, needsDatabase); err != nil {
+			return nil, err
+		}
+	}
+
+	name := r.executable
 	if !needsDatabase {
-		names = append(names, checker.Executable+withoutDatabase)
+		name += withoutDatabase
 	}
 
-	marks := consumerstate.New(env.Client, env.Kafka, checker.Prefix)
-	served, err := retry(ctx, env, func() ([]string, error) { return marks.Served(ctx) })
-	hasServed := slices.ContainsFunc(names, func(name string) bool { return slices.Contains(served, name) })
-	if err != nil || hasServed {
-		return err
-	}
-
-	if needsDatabase || env.Settings.Has("postgres.url") {
-		store, err := openStoreForCheck(ctx, env, needsDatabase)
-		if err != nil {
-			return err
-		}
-
-		if store != nil {
-			defer store.Close()
-			checker.DB = store.Pool()
-		}
-	}
-
-	if err := checker.Check(ctx, startCheckTime); err != nil {
-		return err
-	}
-
-	if err := marks.MarkServed(ctx, names[len(names)-1]); err != nil && ctx.Err() == nil {
+	if err := r.marks.MarkServed(ctx, name); err != nil && ctx.Err() == nil {
 		env.Log.Warn("the next start will check the version numbers again", "error", err)
 	}
 
-	return nil
+	return uncomparedLogs, nil
 }
 
-// checkVersionsInMigrate runs the long check, except in a rollback, during which the faulty release is still running.
-// In a rollback, this executable has served, and another one has begun to serve after it.
-func (a *App) checkVersionsInMigrate(
-	ctx context.Context, env *process.Env, features *features,
-) (isRollback bool, _ error) {
-	checker, ok := a.newVersionChecker(env, features)
-	if !ok {
-		return false, nil
-	}
-
-	marks := consumerstate.New(env.Client, env.Kafka, checker.Prefix)
-	served, err := retry(ctx, env, func() ([]string, error) { return marks.Served(ctx) })
+// checkBriefly fails if a short comparison finds a difference.
+func (a *App) checkBriefly(
+	ctx context.Context, env *process.Env, features *features, r *release, needsDatabase bool,
+) error {
+	store, err := openStoreForCheck(ctx, env, needsDatabase)
 	if err != nil {
-		return false, err
+		return err
+	}
+	if store != nil {
+		defer store.Close()
 	}
 
-	hasServed := slices.Contains(served, checker.Executable)
-	if hasServed && strings.TrimSuffix(served[len(served)-1], withoutDatabase) != checker.Executable {
-		return true, nil
+	checker, err := a.newVersionChecker(ctx, env, features, r, store)
+	if err != nil {
+		return err
+	}
+
+	checker.Limit = startCheckTime
+	if !needsDatabase { // Such a process may lack the permissions to fill a version.
+		checker.Projections, checker.Indexes = nil, nil
+	}
+
+	var result *consumerserver.VersionCheck
+	check := func() (err error) {
+		result, err = checker.Check(ctx)
+		return err
+	}
+	if len(checker.Projections) == 0 {
+		err = check()
+	} else {
+		waiting, cancel := context.WithTimeout(ctx, startWaitTime)
+		defer cancel()
+		err = store.Exclusively(waiting, check)
+	}
+
+	return verdictAtStart(ctx, env.Log, r.executable, result, err)
+}
+
+// checkVersionsInMigrate compares everything, and records that the executable has passed. It compares nothing in a
+// rollback, during which the faulty release is still running.
+func (a *App) checkVersionsInMigrate(ctx context.Context, env *process.Env, features *features) (Verdict, error) {
+	r, err := readRelease(ctx, env)
+	if err != nil || r.isRollback() {
+		return Verdict{IsRollback: true}, err
 	}
 
 	const isRequired = true
 	store, err := openStoreForCheck(ctx, env, isRequired)
 	if err != nil {
-		return false, err
+		return Verdict{}, err
 	}
 	defer store.Close()
 
-	checker.DB = store.Pool()
-	if hasServed {
-		return false, checker.CheckAgain(ctx, migrateCheckTime)
+	checker, err := a.newVersionChecker(ctx, env, features, r, store)
+	if err != nil {
+		return Verdict{}, err
 	}
 
-	return false, checker.Check(ctx, migrateCheckTime)
+	settings := env.Settings.Migrate
+	checker.Limit = settings.CompareTimeout
+	checker.RequestSnapshots = r.marks.RequestSnapshots
+	checker.IsResumed = r.Pending == r.executable
+	env.Log.Info("comparing this release with the stored data", "limit", checker.Limit)
+	var result *consumerserver.VersionCheck
+	err = retryStep(ctx, env, func() error {
+		return store.Exclusively(ctx, func() (err error) {
+			result, err = checker.Check(ctx)
+			return err
+		})
+	})
+	if err != nil {
+		return Verdict{}, err
+	}
+
+	verdict, err := verdictOfMigrate(r.executable, result, settings)
+	if err != nil {
+		return verdict, err
+	}
+
+	if err := retryStep(ctx, env, func() error { return checker.Discard(ctx, result) }); err != nil {
+		return verdict, err
+	}
+
+	pass := consumerstate.Pass{At: time.Now().UTC(), UncomparedLogs: result.UncomparedLogs}
+	if !slices.Contains(r.Served, r.executable) { // Its next start would not record that these are deployed.
+		pass.NewModels = result.NewModels
+	}
+
+	return verdict, retryStep(ctx, env, func() error { return r.marks.MarkPassed(ctx, r.executable, pass) })
 }
 
-// openStoreForCheck connects to PostgreSQL without migrating it, so that a refused release changes no table. Unless the
-// database is required, it makes one short attempt, and returns nil if that fails.
+// openStoreForCheck connects to PostgreSQL without migrating it, so that a refused release changes no read model.
+// Unless the database is required, it makes at most one short attempt, and returns nil if that fails.
 func openStoreForCheck(ctx context.Context, env *process.Env, isRequired bool) (*consumerserver.Store, error) {
 	if isRequired {
 		return retry(ctx, env, func() (*consumerserver.Store, error) {
 			return consumerserver.OpenStore(ctx, env.Settings, env.Log)
 		})
 	}
+	if !env.Settings.Has("postgres.url") {
+		return nil, nil
+	}
 
-	limited, cancel := context.WithTimeout(ctx, startCheckTime)
+	limited, cancel := context.WithTimeout(ctx, optionalConnectTime)
 	defer cancel()
 	store, err := consumerserver.OpenStore(limited, env.Settings, env.Log)
 	if err != nil {
@@ -128,43 +223,52 @@ func openStoreForCheck(ctx context.Context, env *process.Env, isRequired bool) (
 	return store, ctx.Err()
 }
 
-// newVersionChecker returns a checker without a database. It returns false if the check cannot run.
-func (a *App) newVersionChecker(env *process.Env, features *features) (consumerserver.VersionChecker, bool) {
-	versioned, err := a.versionedProgram()
+// newVersionChecker returns a checker for the parts whose numbers the application sets. store may be nil.
+func (a *App) newVersionChecker(
+	ctx context.Context, env *process.Env, features *features, r *release, store *consumerserver.Store,
+) (consumerserver.VersionChecker, error) {
+	state, err := retry(ctx, env, func() (*consumerstate.State, error) { return r.marks.Read(ctx) })
 	if err != nil {
-		env.Log.Warn("the check of version numbers cannot run", "error", err)
+		return consumerserver.VersionChecker{}, err
 	}
 
-	return consumerserver.VersionChecker{
-		Program: versioned,
-		Kafka:   env.Client,
-		Prefix:  env.Settings.General.Prefix,
-		Cipher:  features.vault,
-		Log:     env.Log,
-	}, err == nil
+	verifier := consumerserver.Verifier{
+		Store:  store,
+		Prefix: env.Settings.General.Prefix,
+		Kafka:  env.Kafka,
+		Logs:   a.program.Logs,
+		Cipher: features.vault,
+	}
+	checker := verifier.VersionChecker(a.program.Consumers(env.Settings), func(name string) bool {
+		_, isPaused := state.Pauses[name]
+		return isPaused
+	})
+	checker.Kafka, checker.Log = env.Client, env.Log
+	checker.Undeployed = r.Undeployed
+	checker.Logs, checker.Projections = a.ownLogs(), a.program.Projections
+	checker.Lists = slices.DeleteFunc(slices.Clone(a.program.Lists), func(list *listing.List) bool {
+		return slices.Contains(a.program.BuiltIn, list.Type.Log())
+	})
+	return checker, nil
 }
 
-// versionedProgram fails if the executable cannot be read.
-func (a *App) versionedProgram() (consumerserver.VersionedProgram, error) {
-	executable, err := process.Executable()
-	return consumerserver.VersionedProgram{
-		Executable:  executable,
-		Types:       a.program.Types,
-		Logs:        a.program.Logs,
-		Lists:       a.program.Lists,
-		Projections: a.program.Projections,
-		Indexes:     a.program.Indexes,
-	}, err
+// ownLogs returns the logs that do not belong to a feature.
+func (a *App) ownLogs() []*aggregates.Type {
+	return slices.DeleteFunc(slices.Clone(a.program.Logs), func(log *aggregates.Type) bool {
+		return slices.Contains(a.program.BuiltIn, log.Name)
+	})
 }
 
-// newRecorder returns nil if the process records no digests.
-func (a *App) newRecorder(env *process.Env, store *consumerserver.Store) *consumerserver.DigestRecorder {
-	versioned, err := a.versionedProgram() // The check has logged the error.
-	if err != nil || !env.Has(config.RoleProject) || isDisposable(env) {
-		return nil
+// logsWithoutLists returns the names of the application's logs that have an aggregate type without a list.
+func (a *App) logsWithoutLists() (names []string) {
+	for _, typ := range a.program.Types {
+		isOwnList := func(list *listing.List) bool { return list.Type.Name == typ.Name }
+		if !slices.ContainsFunc(a.program.Lists, isOwnList) && !slices.Contains(a.program.BuiltIn, typ.Log()) {
+			names = append(names, typ.Log())
+		}
 	}
 
-	return &consumerserver.DigestRecorder{Program: versioned, DB: store.Pool(), Log: env.Log}
+	return names
 }
 
 // isDisposable reports whether the process belongs to a test, whose data no other executable gets.

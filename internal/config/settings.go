@@ -36,6 +36,7 @@ type Settings struct {
 	Policies   Policies   `title:"Policies" about:"Authorization of commands and queries. See docs/guides/policies.md."`
 	Processor  Processor  `title:"Command processor" about:"The role 'command', which decides commands and appends their events."`
 	History    History    `title:"History" about:"The built-in read model with all events and outcomes, which the role 'project' writes."`
+	Migrate    Migrate    `title:"Deployments" about:"How 'cqrsflow migrate' compares a release with the stored data. See docs/guides/upgrades.md#a-forgotten-version-number."`
 
 	schema *Schema
 	// values contains the struct of each section of the schema.
@@ -163,6 +164,13 @@ type Processor struct {
 // History configures the read model "history".
 type History struct {
 	RejectionRetention time.Duration `key:"history.rejection_retention" default:"2160h" dev:"-1s" help:"How long the history keeps the outcomes of commands that appended no events, such as rejections and denials: at least 24h and processor.dedup_age, or negative for no limit. Events and their outcomes are always kept."`
+}
+
+// Migrate configures the comparison of a release with the stored data.
+type Migrate struct {
+	CompareTimeout time.Duration `key:"migrate.compare_timeout" flag:"compare-timeout" default:"1h" min:"0s" max:"720h" help:"Time after which the comparison ends. If data is left then, migrate fails, unless a partial check is accepted."`
+	AcceptPartial  bool          `key:"migrate.accept_partial" flag:"accept-partial" default:"false" help:"Pass the release even if some data could not be compared. Differences in the other data still refuse it."`
+	Accept         []string      `key:"migrate.accept" flag:"accept" help:"Differences that do not refuse the release, as the refusal names them, such as revenue@5d41402a. A value applies only to the executable with that checksum."`
 }
 
 // The names of the core's roles, as in the setting "roles".

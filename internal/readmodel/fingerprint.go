@@ -64,16 +64,6 @@ func FingerprintOf(model ReadModel) (Fingerprint, error) {
 	return fingerprint, nil
 }
 
-// MigrationNames returns the names of a model's migration files, in the order in which they run.
-func MigrationNames(model ReadModel) (names []string) {
-	byNumber := migrationNames(model)
-	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
-		names = append(names, byNumber[number])
-	}
-
-	return names
-}
-
 // migrationNames returns the names of a model's migration files by number. CheckModel has validated them.
 func migrationNames(model ReadModel) map[int64]string {
 	byNumber := map[int64]string{}

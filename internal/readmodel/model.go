@@ -157,11 +157,20 @@ type Listed interface {
 	AllRowsView() string
 }
 
-// Hinted is a ReadModel with columns that only speed up queries, and whose values depend on where the batches ended.
-type Hinted interface {
+// Volatile is a ReadModel with columns whose values do not follow from the events.
+type Volatile interface {
 	ReadModel
-	// HintColumns returns the names of these columns, in any table. They are not compared with the log.
-	HintColumns() []string
+	// VolatileColumns returns these columns, as "column" or "table.column". They are not compared with the log.
+	VolatileColumns() []string
+}
+
+// VolatileColumnsOf returns the volatile columns of a model, which has none unless it is Volatile.
+func VolatileColumnsOf(model ReadModel) []string {
+	if volatile, ok := model.(Volatile); ok {
+		return volatile.VolatileColumns()
+	}
+
+	return nil
 }
 
 // SearchIndex is a ReadModel whose documents are in a search server. An index that is built from the rows of other read
@@ -175,14 +184,18 @@ type SearchIndex interface {
 	OwnSchemaVersion() int
 }
 
-// CustomIndex is a SearchIndex whose documents the application's code computes.
-type CustomIndex interface {
-	SearchIndex
-	// DocumentsOf returns the documents for the first events of a stream, as JSON objects. viewOf returns the view of a
-	// stream after its first events, which is nil if the stream is hidden. A document that needs an unknown view is
-	// left out.
-	DocumentsOf(events []event.Recorded, viewOf func(event.Address) (view any, isKnown bool)) ([][]byte, error)
+// Document is a document of a custom search index, as JSON.
+type Document struct {
+	ID string
+	// IsPersonal is true if the document can contain personal data.
+	IsPersonal bool
+	Stored     []byte
+	// Compute returns the document that the application's code builds from the same input.
+	Compute func() ([]byte, error)
 }
+
+// EventBatches calls visit with the decoded events that a version of an index of events has applied.
+type EventBatches func(visit func([]event.Recorded) error) error
 
 // IndexVersionUnit is what each step of a custom index's Version adds to its OwnSchemaVersion. It is larger than any
 // sum of the schema versions of lists, so a higher Version raises the schema version even if a join is removed.

@@ -9,10 +9,13 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/access/signature"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/process"
@@ -31,6 +34,8 @@ type Config struct {
 	Vault personal.Vault
 	// Experiments determines which streams keep their variants. It is nil in a program without experiments.
 	Experiments Experiments
+	// UncomparedLogs names the logs whose local stores can have states that nothing has compared with this executable.
+	UncomparedLogs []string
 }
 
 // Experiments reports the state of the application's experiments to the processor.
@@ -57,6 +62,9 @@ func Start(ctx context.Context, env *process.Env, role Config) error {
 	}
 
 	env.Group.Go(lifecycle.Drain, "command processor", proc.Run)
+	env.Group.Go(lifecycle.Intake, "requests for snapshots", func(ctx context.Context) error {
+		return watchSnapshotRequests(ctx, consumerstate.New(env.Client, env.Kafka, cfg.Prefix), proc)
+	})
 	registerReadiness(env, proc)
 	if !cfg.Follow {
 		return nil
@@ -67,6 +75,26 @@ func Start(ctx context.Context, env *process.Env, role Config) error {
 		return !joined && joinErr == nil
 	})
 	return reportStores(env, proc)
+}
+
+// watchSnapshotRequests passes the requests of `migrate` on to the processor, until ctx ends. `migrate` repeats a
+// request that has no effect, so errors and earlier requests do not matter.
+func watchSnapshotRequests(ctx context.Context, topic *consumerstate.Topic, proc *processor.Processor) error {
+	const interval = time.Second
+	var last *consumerstate.State
+	for {
+		if state, err := topic.Read(ctx); err == nil {
+			if last != nil && state.SnapshotRequest != last.SnapshotRequest {
+				proc.RequestSnapshots()
+			}
+
+			last = state
+		}
+
+		if backoff.Sleep(ctx, interval) != nil {
+			return nil
+		}
+	}
 }
 
 // processorConfig returns the configuration of the processor, without its hooks.
@@ -86,6 +114,8 @@ func processorConfig(ctx context.Context, env *process.Env, role Config) (proces
 	if err != nil {
 		return processor.Config{}, err
 	}
+
+	executable, _ := process.Executable() // The check of version numbers logs the error.
 
 	// The memory for caches is split evenly between the processor's cache and the cache of its local store.
 	cfg := processor.Config{
@@ -111,6 +141,8 @@ func processorConfig(ctx context.Context, env *process.Env, role Config) (proces
 		Reject:           settings.Reject,
 		Cipher:           role.Vault,
 		Experiments:      role.Experiments,
+		Executable:       executable,
+		UncomparedLogs:   role.UncomparedLogs,
 		SignatureValid:   env.SignatureValidity(),
 		Format:           format,
 		Clock:            env.Clock,

@@ -109,6 +109,7 @@ var (
 	_ readmodel.Related  = specModel{}
 	_ readmodel.Declared = specModel{}
 	_ readmodel.Retained = specModel{}
+	_ readmodel.Volatile = specModel{}
 	_ readmodel.Durable  = specModel{}
 	_ readmodel.Parallel = specModel{}
 	_ readmodel.Queued   = queuedSpec{}
@@ -121,6 +122,7 @@ func (m specModel) Views() map[string]string   { return m.spec.SQLViews }
 func (m specModel) Indexes() map[string]string { return m.spec.Indexes }
 func (m specModel) Columns() []string          { return m.spec.ViewColumns }
 func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
+func (m specModel) VolatileColumns() []string  { return m.spec.VolatileColumns }
 func (m specModel) Parallel() bool             { return m.spec.Parallel }
 func (m specModel) Durable() bool              { return m.spec.Durable }
 

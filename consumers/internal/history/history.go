@@ -32,7 +32,7 @@ var (
 	_ readmodel.Indexed  = Model{}
 	_ readmodel.Retained = Model{}
 	_ readmodel.Queued   = Model{}
-	_ readmodel.Hinted   = Model{}
+	_ readmodel.Volatile = Model{}
 )
 
 // Projection returns the projection for Model. It reads all events and outcomes.
@@ -97,8 +97,8 @@ func (Model) Indexes() map[string]string {
 	}
 }
 
-// HintColumns implements readmodel.Hinted.
-func (Model) HintColumns() []string { return []string{"is_latest"} }
+// VolatileColumns implements readmodel.Volatile. The column depends on where the batches ended.
+func (Model) VolatileColumns() []string { return []string{"is_latest"} }
 
 // RetainedTables implements readmodel.Retained. Outcomes expire from the log, so a rebuild cannot restore all rows of
 // the "eventless" table.

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -12,14 +13,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 )
 
-// boundedSink is a sink that applies each partition up to an end offset, and ignores later records. Verify and Diff
-// use it to fill a version exactly as far as the active version.
+// boundedSink is a sink that applies each partition up to an end offset, and ignores later records. Comparisons use it
+// to fill a version exactly as far as another one.
 type boundedSink struct {
 	runner.JointSink
 	// progress, if not nil, is called with the number of offsets that have been applied, and their total.
 	progress func(done, total int64)
-	// reached is called once, when all partitions have reached their end offsets.
-	reached func()
+	// stop is called with nil when all partitions have reached their end offsets, or with the reason why they cannot.
+	stop func(error)
 
 	mu struct {
 		sync.Mutex
@@ -42,15 +43,15 @@ func partitionKeyOf(c rebuild.Checkpoint) partitionKey {
 	return partitionKey{c.Aggregate, c.Source, c.Partition}
 }
 
-// newBoundedSink returns a sink that calls reached when all partitions have reached their checkpoints. It returns nil
+// newBoundedSink returns a sink that calls stop when all partitions have reached their checkpoints. It returns nil
 // if there is nothing to apply.
 func newBoundedSink(
 	inner runner.JointSink,
 	checkpoints []rebuild.Checkpoint,
 	progress func(done, total int64),
-	reached func(),
+	stop func(error),
 ) *boundedSink {
-	bounded := &boundedSink{JointSink: inner, progress: progress, reached: reached}
+	bounded := &boundedSink{JointSink: inner, progress: progress, stop: stop}
 	bounded.mu.ends = map[partitionKey]rebuild.Checkpoint{}
 	bounded.mu.unfinished = map[partitionKey]rebuild.Checkpoint{}
 	for _, checkpoint := range checkpoints {
@@ -80,6 +81,12 @@ func (bs *boundedSink) Open(ctx context.Context, p readmodel.Partition) (runner.
 	bs.mu.Lock()
 	end := bs.mu.ends[partition]
 	bs.mu.Unlock()
+	if end.Next > 0 && end.TopicID != p.TopicID {
+		err := &IncomparableError{"its rows are older than a recovery of the log " + p.Aggregate}
+		bs.stop(err)
+		return nil, errors.Join(err, session.Close())
+	}
+
 	if c, _ := session.Checkpoint(); end.Next > 0 && c.Next >= end.Next {
 		// The last batch was committed, but the response was lost, so the partition was not counted as finished.
 		const isFinished = true
@@ -169,7 +176,7 @@ func (bs *boundedSink) advance(key partitionKey, offsetCount int64, isFinished b
 	if _, wasUnfinished := bs.mu.unfinished[key]; wasUnfinished && isFinished {
 		delete(bs.mu.unfinished, key)
 		if len(bs.mu.unfinished) == 0 {
-			bs.reached()
+			bs.stop(nil)
 		}
 	}
 }

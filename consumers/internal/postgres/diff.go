@@ -73,7 +73,7 @@ func (s *Store) Diff(
 	defer building.Close(ctx)
 
 	result := &Diff{Projection: projection.Model.Name(), Tables: []TableDiff{}}
-	result.HidesValues = !options.RevealsPersonalData && versions.readPersonalData(active.Ends)
+	result.HidesValues = !options.RevealsPersonalData && readsPersonalData(base, active.Ends, versions.logs...)
 	if result.Old, err = s.describeVersion(ctx, result.Projection, active); err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (s *Store) Diff(
 		}
 
 		if result.HidesValues {
-			changes.hideValues(isList)
+			changes.HideValues(func(string) bool { return isList }) // The ID of a stream is not personal.
 		}
 
 		result.Tables = append(result.Tables, changes)
@@ -109,11 +109,10 @@ func (s *Store) describeVersion(ctx context.Context, projection string, snapshot
 	return version, s.wrapError("count the dead letters of "+projection, err)
 }
 
-// readPersonalData reports whether either version reads a log with personal data. ends are the checkpoints of the
-// active version.
-func (a *aligner) readPersonalData(ends []rebuild.Checkpoint) bool {
-	for name, log := range a.base.Aggregates {
-		if log.Personal && (slices.Contains(a.logs, name) || hasRead(ends, name)) {
+// readsPersonalData reports whether a log with personal data has one of the checkpoints, or is among the further logs.
+func readsPersonalData(base runner.Config, ends []rebuild.Checkpoint, further ...string) bool {
+	for name, log := range base.Aggregates {
+		if log.Personal && (slices.Contains(further, name) || hasRead(ends, name)) {
 			return true
 		}
 	}
@@ -175,16 +174,11 @@ func (a *aligner) listViews(
 func ignoreColumns(names []string, tables []*table) error {
 	var known []string
 	for _, t := range tables {
-		var omitted []string
 		for _, c := range t.columns {
-			qualified := t.name + "." + c.name
-			known = append(known, qualified, c.name)
-			if slices.Contains(names, qualified) || slices.Contains(names, c.name) {
-				omitted = append(omitted, c.name)
-			}
+			known = append(known, t.name+"."+c.name, c.name)
 		}
 
-		t.omit(omitted)
+		t.omit(t.columnsNamedIn(names))
 	}
 
 	for _, name := range names {

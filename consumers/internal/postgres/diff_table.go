@@ -63,11 +63,38 @@ type RowDiff struct {
 	Values []ValueChange `json:"values"`
 }
 
-// hideValues removes what can be personal data from the examples. The key of a list is a stream's ID, which is not.
-func (d *TableDiff) hideValues(keepsKeys bool) {
+// String returns the example as one line, with escapes for characters that a terminal would not show.
+func (r RowDiff) String() string {
+	var values []string
+	for _, value := range r.Values {
+		text, _ := textdiff.Escape(value.Column, "")
+		oldValue, newValue := textdiff.Escape(value.Old, value.New)
+		if value.Old != "" && value.New != "" {
+			text += " " + oldValue + " → " + newValue
+		} else if oldValue+newValue != "" {
+			text += " " + oldValue + newValue
+		}
+
+		values = append(values, text)
+	}
+
+	line := string(r.Change)
+	if r.Key != "" {
+		key, _ := textdiff.Escape(r.Key, "")
+		line += " " + key
+	}
+	if len(values) > 0 {
+		line += ": " + strings.Join(values, "; ")
+	}
+
+	return line
+}
+
+// HideValues removes what can be personal data from the examples. It keeps the keys for which isPublic returns true.
+func (d *TableDiff) HideValues(isPublic func(key string) bool) {
 	for i := range d.Examples {
 		example := &d.Examples[i]
-		if !keepsKeys {
+		if !isPublic(example.Key) {
 			example.Key = ""
 		}
 
@@ -88,20 +115,38 @@ func (p tablePair) diff(ctx context.Context, examples int) (TableDiff, error) {
 	switch {
 	case p.oldTable == nil:
 		result.Change = Added
-		p.oldTable = emptyLike(p.newTable)
 	case p.newTable == nil:
 		result.Change = Removed
-		p.newTable = emptyLike(p.oldTable)
 	}
 
-	before, after := commonPart(p.oldTable, p.newTable)
+	p = p.completed()
+	_, after := commonPart(p.oldTable, p.newTable)
 	result.Key = append([]string{}, after.key...)
 	if err := p.diffColumns(ctx, &result); err != nil {
 		return result, err
 	}
 
-	err := mergeRows(ctx, before.in(p.oldTx), after.in(p.newTx), func(pair rowPair) { result.add(pair, examples) })
+	err := p.merge(ctx, func(pair rowPair) { result.add(pair, examples) })
 	return result, err
+}
+
+// merge calls visit for each key of the two tables. All comparisons of tables go through it.
+func (p tablePair) merge(ctx context.Context, visit func(rowPair)) error {
+	p = p.completed()
+	before, after := commonPart(p.oldTable, p.newTable)
+	return mergeRows(ctx, before.in(p.oldTx), after.in(p.newTx), visit)
+}
+
+// completed returns the pair with an empty table in place of a missing one.
+func (p tablePair) completed() tablePair {
+	if p.oldTable == nil {
+		p.oldTable = emptyLike(p.newTable)
+	}
+	if p.newTable == nil {
+		p.newTable = emptyLike(p.oldTable)
+	}
+
+	return p
 }
 
 // emptyLike returns a table with the same columns and no rows.
@@ -134,7 +179,7 @@ func commonPart(oldTable, newTable *table) (before, after *table) {
 			}
 
 			oldColumn.expression = fmt.Sprintf(conversion, oldColumn.expression)
-			newColumn.expression = oldColumn.expression
+			newColumn.expression = fmt.Sprintf(conversion, newColumn.expression)
 		}
 
 		before.columns = append(before.columns, oldColumn)

@@ -27,21 +27,29 @@ func (v *Versions) fill(
 	ends []rebuild.Checkpoint,
 	progress func(done, total int64),
 ) error {
-	sink, err := v.Prepare(ctx, version)
-	if err != nil {
+	if _, err := v.Prepare(ctx, version); err != nil {
 		return err
 	}
 
-	running, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	bounded := newBoundedSink(sink.(runner.JointSink), ends, progress, func() { stop(nil) })
-	if bounded == nil {
-		return nil
+	sink, err := v.store.Sink(projection.Model, version) // The model of a trial wraps v.model.
+	if err != nil {
+		return err
 	}
 
 	cfg, err := runner.ConfigOf(projection, base)
 	if err != nil {
 		return err
+	}
+
+	// The version with these checkpoints can belong to a release that has read further logs.
+	ends = slices.DeleteFunc(slices.Clone(ends), func(end rebuild.Checkpoint) bool {
+		return cfg.Aggregates[end.Aggregate] == nil
+	})
+	running, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	bounded := newBoundedSink(sink, ends, progress, stop)
+	if bounded == nil {
+		return nil
 	}
 
 	cfg.Version = version
@@ -77,7 +85,10 @@ func (v *Versions) watch(
 	for backoff.Sleep(ctx, time.Second) == nil {
 		for _, p := range r.Status().Partitions {
 			keepsFailing := !p.FailingSince.IsZero() && time.Since(p.FailingSince) > maxFailureTime
-			if p.State == runner.Stopped || keepsFailing {
+			switch {
+			case keepsFailing && p.Unavailable:
+				stop(fmt.Errorf("%w: %s: %s", event.ErrUnavailable, p.Partition, p.Reason))
+			case keepsFailing, p.State == runner.Stopped:
 				stop(fmt.Errorf("%s: %s", p.Partition, p.Reason))
 			}
 		}

@@ -118,3 +118,9 @@ func (s *Store) Close() { s.pool.Close() }
 
 // quote quotes an identifier.
 func quote(name string) string { return pgx.Identifier{name}.Sanitize() }
+
+// Exclusively calls f once no other process of the system is comparing a release, because two replays of one read model
+// would end each other. It waits until ctx ends.
+func (s *Store) Exclusively(ctx context.Context, f func() error) error {
+	return pg.WithLock(ctx, s.cfg, s.Meta()+" comparison", func(pgx.Tx) error { return f() })
+}

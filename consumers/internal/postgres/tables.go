@@ -34,17 +34,22 @@ var numericTypes = []uint32{
 	pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.NumericOID, pgtype.Float4OID, pgtype.Float8OID,
 }
 
-// listTables returns the tables of a version, ordered by name. It leaves out what does not follow from the events: the
-// tables of readmodel.Retained, and the columns of readmodel.Hinted.
+// listTables is listAllTables without the columns of readmodel.Volatile.
 func listTables(ctx context.Context, tx pgx.Tx, schema string, model readmodel.ReadModel) ([]*table, error) {
+	tables, err := listAllTables(ctx, tx, schema, model)
+	for _, t := range tables {
+		t.omit(t.columnsNamedIn(readmodel.VolatileColumnsOf(model)))
+	}
+
+	return tables, err
+}
+
+// listAllTables returns the tables of a version, ordered by name. It leaves out those of readmodel.Retained, which do
+// not follow from the events.
+func listAllTables(ctx context.Context, tx pgx.Tx, schema string, model readmodel.ReadModel) ([]*table, error) {
 	skipped := []string{"migrations"}
 	if retained, ok := model.(readmodel.Retained); ok {
 		skipped = append(skipped, retained.RetainedTables()...)
-	}
-
-	var hints []string
-	if hinted, ok := model.(readmodel.Hinted); ok {
-		hints = hinted.HintColumns()
 	}
 
 	rows, _ := tx.Query(ctx,
@@ -71,8 +76,6 @@ func listTables(ctx context.Context, tx pgx.Tx, schema string, model readmodel.R
 		if err := t.readColumns(ctx, tx); err != nil {
 			return nil, err
 		}
-
-		t.omit(hints)
 	}
 
 	return tables, nil
@@ -111,6 +114,17 @@ func (t *table) column(name string) (column, bool) {
 	}
 
 	return t.columns[i], true
+}
+
+// columnsNamedIn returns the names of the columns that a list has as "column" or as "table.column".
+func (t *table) columnsNamedIn(names []string) (found []string) {
+	for _, c := range t.columns {
+		if slices.Contains(names, c.name) || slices.Contains(names, t.name+"."+c.name) {
+			found = append(found, c.name)
+		}
+	}
+
+	return found
 }
 
 // omit leaves out columns. A table that loses a part of its key has none.

@@ -4,17 +4,10 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
-	"github.com/jackc/pgx/v5"
-
-	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
-	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // Comparison is the result of Verify.
@@ -33,9 +26,6 @@ type Comparison struct {
 	// Skipped is the reason why a search index is never compared, or "". A comparison that fails returns an error.
 	Skipped string `json:"skipped,omitempty"`
 }
-
-// cleanupTimeout limits the time for dropping the temporary version of a verification.
-const cleanupTimeout = 10 * time.Second
 
 // MaxListed is how many differences a Comparison lists.
 const MaxListed = 20
@@ -59,7 +49,7 @@ func (d Difference) String() string { return fmt.Sprintf("%s %s: %s", d.Table, d
 // read, and their total.
 //
 // Verify works for models whose rows depend only on the events. It skips the tables that outlive the log's retention
-// (readmodel.Retained), and the columns of readmodel.Hinted. If a verification of the same read model begins while
+// (readmodel.Retained), and the columns of readmodel.Volatile. If a verification of the same read model begins while
 // another is in progress, the earlier one fails.
 func (s *Store) Verify(
 	ctx context.Context,
@@ -73,27 +63,19 @@ func (s *Store) Verify(
 		return result, err
 	}
 
-	// While a snapshot is open, PostgreSQL keeps all versions of all rows, and a row that changes for each event gets
-	// ever slower. So most of the log is applied before the snapshot is taken.
 	earlier, err := s.OpenSnapshot(ctx, projection.Model)
 	if err != nil {
 		return result, err
 	}
 
 	earlier.Close(ctx)
-	version, err := manager.beginVerifying(ctx)
+	replayed, err := manager.beginReplay(ctx, projection, base)
 	if err != nil {
 		return result, err
 	}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-		defer cancel()
-		// If this fails, the next verification drops the version.
-		_ = pg.WithoutTimeouts(ctx, s.pool, func(tx pgx.Tx) error {
-			return s.drop(ctx, tx, result.Projection, version)
-		})
-	}()
-	if err := manager.fill(ctx, projection, base, version, earlier.Ends, progress); err != nil {
+	defer replayed.close(ctx)
+
+	if err := replayed.fillTo(ctx, earlier.Ends, progress); err != nil {
 		return result, err
 	}
 
@@ -103,63 +85,14 @@ func (s *Store) Verify(
 	}
 	defer snapshot.Close(ctx)
 
-	// That happens after a crash of PostgreSQL, and the temporary version cannot follow.
-	if len(beyond(earlier.Ends, snapshot.Ends)) > 0 {
-		return result, fmt.Errorf("verify %s: %w: the active version has moved back; verify it again",
-			result.Projection, event.ErrUnavailable)
-	}
-
-	advanced := beyond(snapshot.Ends, earlier.Ends)
-	if err := manager.fill(ctx, projection, base, version, advanced, nil); err != nil {
+	if err := replayed.fillTo(ctx, snapshot.Ends, nil); err != nil {
 		return result, err
 	}
 
-	err = result.compare(ctx, snapshot.Tx, s, projection.Model, snapshot.Version, version)
-	return result, err
-}
-
-// beginVerifying creates a version for Verify, and removes a version that an earlier call may have left.
-func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) {
-	err = v.change(ctx, "begin a verification", func(tx pgx.Tx, all []rebuild.Version) error {
-		if old, ok := rebuild.Of(all, operator.VersionVerifying); ok {
-			if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
-				return err
-			}
-		}
-
-		next, err := v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), operator.VersionVerifying)
-		version = next.Number
-		return err
+	err = replayed.pairs(ctx, snapshot, func(tables tablePair) error {
+		return tables.merge(ctx, func(rows rowPair) { result.add(tables.newTable.name, rows) })
 	})
-	return version, err
-}
-
-// compare compares the tables of two versions. The active version is read in the snapshot transaction.
-func (c *Comparison) compare(
-	ctx context.Context,
-	snapshot pgx.Tx,
-	store *Store,
-	model readmodel.ReadModel,
-	activeVersion, rebuiltVersion int,
-) error {
-	activeSchema := store.Version(c.Projection, activeVersion)
-	tables, err := listTables(ctx, snapshot, activeSchema, model)
-	if err != nil {
-		return store.wrapError("list the tables of "+activeSchema, err)
-	}
-
-	for _, seen := range tables {
-		expected := *seen
-		expected.from = pgx.Identifier{store.Version(c.Projection, rebuiltVersion), seen.name}.Sanitize()
-		err := pg.WithoutTimeouts(ctx, store.pool, func(tx pgx.Tx) error {
-			return mergeRows(ctx, seen.in(snapshot), expected.in(tx), func(pair rowPair) { c.add(seen.name, pair) })
-		})
-		if err != nil {
-			return store.wrapError(fmt.Sprintf("compare the table %s of %s", seen.name, c.Projection), err)
-		}
-	}
-
-	return nil
+	return result, err
 }
 
 // add counts a row of the active version (before) and the row with the same key from the replay (after).

@@ -159,7 +159,7 @@ func (r *reader) decodeBody(e *event.Recorded) error {
 	}
 
 	if r.withoutPersonalData {
-		return r.decodeWithoutPersonalData(e)
+		return DecodeWithoutPersonalData(r.aggregate, e)
 	}
 
 	if body, decrypted := r.clearBodies[e.Offset]; decrypted {
@@ -180,16 +180,16 @@ func (r *reader) decodeBody(e *event.Recorded) error {
 	return nil
 }
 
-// decodeWithoutPersonalData decodes the event's body, and leaves its personal fields empty.
-func (r *reader) decodeWithoutPersonalData(e *event.Recorded) error {
+// DecodeWithoutPersonalData decodes the body of an event of a log, and leaves its personal fields empty.
+func DecodeWithoutPersonalData(log *aggregates.Type, e *event.Recorded) error {
 	e.Data = personal.WithoutEncrypted(e.Data)
-	body, err := r.aggregate.DecodeEvent(&e.Envelope)
+	body, err := log.DecodeEvent(&e.Envelope)
 	if err != nil {
 		return err
 	}
 
 	// An event from the time before a field became personal contains that field as clear text.
-	if message, ok := body.(proto.Message); ok && r.aggregate.Personal {
+	if message, ok := body.(proto.Message); ok && log.Personal {
 		personal.Clear(message, &cqrsflowv1.Forgotten{AllSubjects: true})
 	}
 

@@ -13,6 +13,7 @@ import (
 	_ "embed"
 	"io/fs"
 	"iter"
+	"strings"
 	"testing/fstest"
 
 	"github.com/jackc/pgx/v5"
@@ -31,9 +32,9 @@ const tenantsName = "999999999999999_tenants.sql"
 //go:embed check.sql
 var check []byte
 
-// CheckName is the file name under which check.sql runs. It has the highest number that a migration can have, so that
+// checkName is the file name under which check.sql runs. It has the highest number that a migration can have, so that
 // the check sees the objects of all other migrations.
-const CheckName = "9223372036854775807_check_tenants.sql"
+const checkName = "9223372036854775807_check_tenants.sql"
 
 // Enter sets the tenant until the end of the SQL transaction.
 const Enter = `SELECT set_config('cqrsflow.tenant', $1, true)`
@@ -66,7 +67,7 @@ func (m model) ErasesBesideApply() bool { return readmodel.ErasesBesideApply(m.R
 func (m model) Migrations() fs.FS {
 	own := m.ReadModel.Migrations()
 	names, _ := fs.Glob(own, "*.sql") // readmodel.CheckModel has found them
-	all := fstest.MapFS{tenantsName: {Data: migration}, CheckName: {Data: check}}
+	all := fstest.MapFS{tenantsName: {Data: migration}, checkName: {Data: check}}
 	for _, name := range names {
 		text, err := fs.ReadFile(own, name)
 		if err != nil {
@@ -213,6 +214,18 @@ func (m model) RetainedTables() (tables []string) {
 	}
 
 	return tables
+}
+
+// VolatileColumns returns the wrapped model's volatile columns, also under the new names of their tables.
+func (m model) VolatileColumns() (columns []string) {
+	for _, name := range readmodel.VolatileColumnsOf(m.ReadModel) {
+		columns = append(columns, name)
+		if strings.Contains(name, ".") {
+			columns = append(columns, "all_"+name)
+		}
+	}
+
+	return columns
 }
 
 // Inherit runs without a tenant, so the wrapped model must use the tables all_<name>.

@@ -1,214 +1,202 @@
 package versioncheck
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
-// Program contains the parts of an application that have version numbers.
-type Program struct {
-	// Executable is the checksum of the executable.
-	Executable string
-	// Types are the aggregate types, and Logs their logs.
-	Types, Logs []*aggregates.Type
-	Lists       []*listing.List
-	// Projections are the custom projections, and Indexes the custom search indexes.
-	Projections, Indexes []readmodel.Projection
-}
+const (
+	// concurrentTasks limits the memory. More than one are useful, because each waits for a server much of the time.
+	concurrentTasks = 4
+	// progressInterval is the time between two log lines about the progress of a task.
+	progressInterval = 10 * time.Second
+	retryPause       = time.Second
+	// stopTimeout is how long a task may take to end after the time limit, because user code can hang.
+	stopTimeout = 15 * time.Second
+)
 
 // Checker compares a program with the stored data of a system.
 type Checker struct {
-	Program
-	// DB has the read models. If its pool is nil, only the snapshots are compared.
-	DB     pg.DB
-	Kafka  *kgo.Client
-	Prefix string
-	// Cipher is nil in a program without personal data.
-	Cipher personal.Cipher
+	// Logs are the application's aggregate types and boundaries, and Lists their lists.
+	Logs  []*aggregates.Type
+	Lists []*listing.List
+	// Projections are the custom projections.
+	Projections []readmodel.Projection
+	Indexes     []Index
+
+	// Store has the read models. If it is nil, only the snapshots are compared.
+	Store *postgres.Store
+	Kafka *kgo.Client
+	// Runner is the base configuration of a replay. It also has the prefix and the cipher.
+	Runner runner.Config
 	Log    *slog.Logger
+
+	// Limit is the time after which the comparisons end.
+	Limit time.Duration
+	// RequestSnapshots, if set, asks the running processors for a snapshot round.
+	RequestSnapshots func(context.Context) error
+	// Undeployed names the read models that only `migrate` has filled so far.
+	Undeployed []string
+	// IsResumed is true if this executable has filled the versions that are not deployed yet.
+	IsResumed bool
 }
 
-// Check compares as much as it can in about the given time, and logs what it has left out. It fails only if a version
-// number must be raised, with an error that wraps event.ErrConfig, or if ctx ends.
-func (c Checker) Check(ctx context.Context, budget time.Duration) error {
-	r := c.newRun(budget)
-	parts := []func(context.Context) error{r.compareSnapshots}
-	if c.DB.Pool != nil {
-		scan := sync.OnceValues(func() (*sample, error) { return r.findEventTypes(ctx) })
-		for _, compare := range []func(context.Context, *sample) error{r.compareRows, r.compareDigests} {
-			parts = append(parts, func(ctx context.Context) error {
-				found, err := scan()
-				if err != nil {
-					return err
-				}
+// Index is a search index.
+type Index struct {
+	readmodel.Projection
+	// Documents is nil for a built-in index, which has no code of the application.
+	Documents DocumentSource
+	IsPaused  bool
+}
 
-				return compare(ctx, found)
-			})
-		}
+// DocumentSource visits the documents in a version of an index. Only an index of events calls events.
+type DocumentSource func(
+	ctx context.Context, db pg.DB, version int, events readmodel.EventBatches, visit func(readmodel.Document) error,
+) error
+
+// Check compares the program with the stored data. It fails only if ctx ends, or if the definition of a read model
+// conflicts with its active version. That error wraps event.ErrConfig.
+func (c Checker) Check(ctx context.Context) (*Result, error) {
+	r := &run{Checker: c, deadline: time.Now().Add(c.Limit)}
+	r.mu.result = &Result{}
+	if err := r.checkDefinitions(ctx); err != nil {
+		return nil, err
 	}
 
-	return r.runAll(ctx, parts...)
-}
+	var running errgroup.Group
+	running.SetLimit(concurrentTasks)
+	for _, t := range r.tasks() {
+		running.Go(func() error {
+			r.runTask(ctx, t)
+			return ctx.Err()
+		})
+	}
 
-// CheckAgain is Check for an executable that has already served. Its results can have changed only with its settings.
-// It checks nothing in a rollback, which must always be possible.
-func (c Checker) CheckAgain(ctx context.Context, budget time.Duration) error {
-	r := c.newRun(budget)
-	return r.runAll(ctx, func(ctx context.Context) error {
-		recordings, err := readRecordings(ctx, c.DB)
-		if err != nil || len(recordings) == 0 || recordings[0].Executable != c.Executable {
-			return err
-		}
-
-		return r.compareRecordings(ctx, recordings[:1])
-	})
+	err := running.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.result.sort()
+	return r.mu.result, err
 }
 
 // run is one check. Its methods can be called concurrently.
 type run struct {
 	Checker
-	budget   time.Duration
 	deadline time.Time
 
-	mu sync.Mutex
-	// changes has the first difference for each version number.
-	changes map[number]string
+	mu struct {
+		sync.Mutex
+		result *Result
+	}
 }
 
-func (c Checker) newRun(budget time.Duration) *run {
-	return &run{Checker: c, budget: budget, deadline: time.Now().Add(budget), changes: map[number]string{}}
+// task compares one kind of stored data, such as the rows of a list.
+type task struct {
+	// what names the data for a message, and unit what is counted.
+	what, unit string
+	compare    func(context.Context, *findings) error
 }
 
-// limit returns the time by which the differences must have been confirmed. That can take as long as finding them.
-func (r *run) limit() time.Time {
-	const forRepetitions = 15 * time.Second
-	return r.deadline.Add(r.budget + forRepetitions)
-}
-
-// runAll runs the parts of a check concurrently, so that each of them has the whole budget.
-func (r *run) runAll(ctx context.Context, parts ...func(context.Context) error) error {
-	var running sync.WaitGroup
-	for _, part := range parts {
-		running.Go(func() {
-			_, err := usercode.Call(ctx, time.Until(r.limit()), func(ctx context.Context) (struct{}, error) {
-				return struct{}{}, part(ctx)
-			})
-			// A new database has no tables, and so no data to compare.
-			if err != nil && ctx.Err() == nil && !pg.IsMissing(pg.SQLState(err)) {
-				r.Log.Warn("a part of the check of version numbers cannot run", "error", usercode.RedactError(err))
-			}
+// tasks returns the tasks of the check. The states come first, because commands are decided on them.
+func (r *run) tasks() (all []task) {
+	add := func(what, unit string, compare func(context.Context, *findings) error) {
+		all = append(all, task{what, unit, compare})
+	}
+	for _, log := range r.Logs {
+		add("the snapshots of "+log.Name, "snapshots", func(ctx context.Context, f *findings) error {
+			return r.compareSnapshots(ctx, f, log)
 		})
 	}
 
-	running.Wait()
-	return cmp.Or(ctx.Err(), r.refusal())
-}
-
-// share returns the deadline of the next one of some tasks that divide the remaining time equally.
-func (r *run) share(tasks int) time.Time {
-	return time.Now().Add(time.Until(r.deadline) / time.Duration(tasks))
-}
-
-// leaveOut logs something that has not been compared.
-func (r *run) leaveOut(what, reason string) {
-	r.Log.Info("left out of the check of version numbers", "what", what, "reason", reason)
-}
-
-// The reasons for leaveOut that several parts have.
-const (
-	outOfTime    = "the time for the check has ended"
-	unrepeatable = "the application's code gives different results for the same events"
-)
-
-// number is a version number of the application.
-type number struct {
-	// owner is the part that has the number, such as "the aggregate order".
-	owner string
-	// option sets the number.
-	option string
-	value  int
-	// aggregate names the aggregate type whose states the part uses, if any. rank orders the numbers of an aggregate
-	// type: raising one of them also rebuilds the parts with a higher rank.
-	aggregate string
-	rank      int
-}
-
-// The values of number.rank.
-const (
-	stateRank = iota
-	listRank
-	customRank
-)
-
-func stateNumber(typ *aggregates.Type) number {
-	return number{"the aggregate " + typ.Name, "decider.Version", int(typ.Version), typ.Name, stateRank}
-}
-
-func listNumber(list *listing.List) number {
-	return number{"the list " + list.Name(), "cqrsflow.ListVersion", list.Version, list.Type.Name, listRank}
-}
-
-// refuse records that a number must be raised. example names a value that differs.
-func (r *run) refuse(n number, example string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.changes[n] = cmp.Or(r.changes[n], example)
-}
-
-func (r *run) hasRefused(n number) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.changes[n] != ""
-}
-
-// refusal returns the error that names the numbers to raise, or nil.
-func (r *run) refusal() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-
-	numbers := slices.SortedFunc(maps.Keys(r.changes), func(a, b number) int {
-		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.owner, b.owner))
-	})
-	var lines strings.Builder
-	for _, n := range numbers {
-		alsoRebuilds := func(other number) bool {
-			return n.aggregate != "" && other.aggregate == n.aggregate && other.rank < n.rank
-		}
-		if !slices.ContainsFunc(numbers, alsoRebuilds) {
-			fmt.Fprintf(&lines, "\n  %s computes another value for %s: raise its %s, which is %d",
-				n.owner, r.changes[n], n.option, n.value)
-		}
+	if r.Store == nil {
+		return all
 	}
 
-	if len(numbers) == 0 {
-		return nil
+	for _, list := range r.Lists {
+		add("the list "+list.Name(), "rows", func(ctx context.Context, f *findings) error {
+			return r.compareList(ctx, f, list)
+		})
+		add("the states in the former version of the list "+list.Name(), "rows",
+			func(ctx context.Context, f *findings) error { return r.compareFormerList(ctx, f, list) })
 	}
 
-	return fmt.Errorf("%w: this program gets other results from the recorded events than an earlier release with "+
-		"the same version numbers:%s\nA higher number rebuilds the stored data. If the change is a mistake, undo it",
-		event.ErrConfig, &lines)
+	for _, projection := range r.Projections {
+		add("the projection "+projection.Model.Name(), "rows", func(ctx context.Context, f *findings) error {
+			return r.compareProjection(ctx, f, projection)
+		})
+	}
+
+	for _, index := range r.Indexes {
+		add("the index "+index.Model.Name(), "documents", func(ctx context.Context, f *findings) error {
+			return r.compareIndex(ctx, f, index)
+		})
+	}
+
+	return all
 }
 
-// isTimeout reports whether a deadline has caused an error.
-func isTimeout(err error) bool {
-	const queryCanceled = "57014"
-	return errors.Is(err, context.DeadlineExceeded) || pg.SQLState(err) == queryCanceled
+// runTask adds the findings of a task to the result. It begins the task again after an outage of a server.
+func (r *run) runTask(ctx context.Context, t task) {
+	limited, cancel := context.WithDeadline(ctx, r.deadline)
+	defer cancel()
+	for lastWait := ""; ; {
+		f := newFindings(t, r.Log)
+		timeout := max(0, time.Until(r.deadline)) + stopTimeout
+		_, err := usercode.Call(ctx, timeout, func(context.Context) (struct{}, error) {
+			return struct{}{}, t.compare(limited, f)
+		})
+		err = usercode.RedactError(err)
+		if err != nil && limited.Err() == nil && isTemporary(err) {
+			if err.Error() != lastWait {
+				r.Log.Warn("waiting", "what", t.what, "error", err)
+			}
+
+			lastWait = err.Error()
+			if backoff.Sleep(limited, retryPause) == nil {
+				continue
+			}
+		}
+
+		if err != nil && limited.Err() != nil {
+			err = timeLimitError(lastWait)
+		}
+
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		f.addTo(r.mu.result, err)
+		return
+	}
+}
+
+// timeLimitError returns the reason why a task is unfinished. outage is the last error of a server, or empty.
+func timeLimitError(outage string) error {
+	if outage != "" {
+		return errors.New("the time limit has ended after an outage: " + outage)
+	}
+
+	return errors.New("the time limit has ended")
+}
+
+// isTemporary reports whether an error can end without an operator. A table is missing if its version has just been
+// dropped, which the next attempt finds out.
+func isTemporary(err error) bool {
+	code := pg.SQLState(err)
+	return errors.Is(err, event.ErrUnavailable) || errors.Is(err, event.ErrNotFound) || pg.IsUnreachable(err) ||
+		pg.IsTransient(code) || pg.IsConflict(code) || pg.IsMissing(code)
 }

@@ -1,31 +1,22 @@
 // Package versioncheck refuses a program that computes something else from the same events than the stored data
-// contains, but has the same version numbers. Functions cannot be compared, so it compares their results:
+// contains, but has the same version numbers. Functions cannot be compared, so it compares their results with all data
+// that the program would continue to use:
 //
-//   - rows.go folds streams from the history, and compares their states, views and relations with the rows of lists.
-//   - snapshots.go folds streams from Kafka, and compares their states with the snapshots. It needs no PostgreSQL.
-//   - digests.go passes a sample of events to the program, and compares digests of the results with those that the
-//     previous release has recorded (record.go). This is the only check of custom projections and indexes, because
-//     their live rows can rightly differ from a rebuild, for example after a dropped event.
+//   - snapshots.go and rows.go find the stored states, which are the latest snapshot of each stream and the rows of
+//     lists. stored.go folds their events, and compares the states, the views and the relations.
+//   - rounds.go first has the running processors write their latest states, if no list has them.
+//   - projections.go compares each custom projection with a replay, as `verify` does (postgres.Store.CompareRelease).
+//   - indexes.go compares the documents of each custom index with the results of its function.
 //
-// A false refusal would block a deployment. So everything that can differ for another reason is left out, and a
-// difference counts only if the program gets the same result each time (repeat.go).
+// # Invariants
 //
-// The check changes nothing, so any number of processes can run it at the same time.
+//   - Each stored value is compared, or the [Result] says that it is not. Result.LeftOut has what no comparison can
+//     decide, and Result.Unchecked what a repeated check could still compare.
+//   - A difference counts only if the program gets the same result again (fields.go), so a clock refuses no release.
+//   - Only data that is in use can refuse a release. A version that readers do not see, and a read model that only a
+//     cancelled release has filled, are discarded instead (versions.go).
+//   - Check changes no stored data. A replay has a temporary version, which is dropped afterwards.
 //
-// # Coverage
-//
-// The subcommand migrate takes up to two minutes for the check. The first start of a new executable takes up to five
-// seconds for it, which covers less of a large system. An executable that has served before always starts, so the check
-// never prevents a restart or a rollback. A release whose check cannot run starts, too. The log says what was compared,
-// and what was left out.
-//
-// The folded streams cover all event types. The sample has the first and the latest events of each type, and the role
-// project keeps it up to date. Projections handle it on temporary tables, in a transaction that is rolled back. The
-// check leaves out:
-//
-//   - Streams that are erased or deleted, that have dead letters or dropped events, or that have events of a later
-//     release.
-//   - Values that differ between two runs, such as now(), and columns that contain the current date.
-//   - A projection that reads tables other than its own, or that has a new migration which changes existing rows.
-//   - Streams with more than 200,000 events, and in the sample, events after a stream's 2,000th.
+// Equal results do not make two executables the same, because the old release goes on writing after the check. So the
+// version numbers remain necessary.
 package versioncheck

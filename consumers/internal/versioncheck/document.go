@@ -1,7 +1,10 @@
 package versioncheck
 
 import (
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
@@ -16,29 +19,27 @@ type document map[string]string
 
 // parseDocument converts a JSON object. No text and null are empty documents.
 func parseDocument(text []byte) (document, error) {
-	var fields map[string]any
+	var fields map[string]jsontext.Value
 	if len(text) > 0 {
 		if err := json.Unmarshal(text, &fields); err != nil {
 			return nil, err
 		}
 	}
 
-	doc := document{}
+	doc := make(document, len(fields))
 	for name, value := range fields {
-		if value != nil {
-			doc.set(name, value)
+		if err := value.Canonicalize(); err != nil {
+			return nil, err
+		}
+		if string(value) != "null" {
+			doc[name] = string(value)
 		}
 	}
 
 	return doc, nil
 }
 
-func (d document) set(field string, value any) {
-	encoded, _ := json.Marshal(value) // The callers pass only texts and decoded JSON.
-	d[field] = string(encoded)
-}
-
-// differences returns the names of the fields that differ.
+// differences returns the sorted names of the fields that differ.
 func (d document) differences(other document) (names []string) {
 	for name, value := range d {
 		if other[name] != value {
@@ -52,6 +53,7 @@ func (d document) differences(other document) (names []string) {
 		}
 	}
 
+	slices.Sort(names)
 	return names
 }
 
@@ -102,10 +104,10 @@ func rowDocument(view []byte, members aggregates.Members) (document, error) {
 		return nil, err
 	}
 
-	doc.set("the visibility", view != nil)
+	doc["the visibility"] = strconv.FormatBool(view != nil)
 	for relation, users := range members {
 		if len(users) > 0 {
-			doc.set("the relation "+relation, users)
+			doc["the relation "+relation] = strings.Join(users, " ")
 		}
 	}
 

@@ -3,187 +3,142 @@ package versioncheck
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/model/personal"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
-// pageRows is the number of rows that are in memory at a time.
-const pageRows = 100
-
-// listTable is a version of a list whose states have the program's decider.Version.
-type listTable struct {
-	*comparison
-	list    *listing.List
-	version modelVersion
-	// hasViews is true if the version also has the program's ListVersion.
-	hasViews bool
-
-	// first contains the streams that were compared before the others. rows counts all rows that have been read.
-	first map[event.Address]bool
-	rows  int
-	// err is the reason why the comparison has ended early.
-	err error
-}
-
-// compareRows compares the rows of the lists. It begins with the streams of the sample, which cover the event types.
-func (r *run) compareRows(ctx context.Context, found *sample) error {
-	versions, err := readVersions(ctx, r.DB)
-	if err != nil {
+// compareList compares the states, the views and the relations in the version of a list that the program would keep.
+func (r *run) compareList(ctx context.Context, f *findings, list *listing.List) error {
+	version, err := r.versionToCompare(ctx, f, lists.Model{List: list})
+	if err != nil || version == 0 {
 		return err
 	}
 
-	var tables []*listTable
-	for _, list := range r.Lists {
-		own := versions.continuedBy(list.Name(), list.SchemaVersion())
-		// A higher ListVersion replaces the rows, but their states show what the snapshots and local stores contain.
-		active, exists := versions.active(list.Name())
-		if exists && active.SchemaVersion != list.SchemaVersion() && list.HasStatesOf(active.SchemaVersion) {
-			own = append(own, active)
-		}
-
-		for _, version := range own {
-			tables = append(tables, &listTable{
-				comparison: r.newComparison(r.historyEvents),
-				list:       list,
-				version:    version,
-				hasViews:   version.SchemaVersion == list.SchemaVersion(),
-				first:      map[event.Address]bool{},
-			})
-		}
-	}
-
-	for _, table := range tables {
-		table.err = table.compareSample(ctx, found)
-	}
-
-	for i, table := range tables {
-		if table.err == nil {
-			table.err = table.compareAll(ctx, r.share(len(tables)-i))
-		}
-
-		table.reportTypes(found)
-	}
-
-	return nil
+	return listTable{run: r, list: list, version: version, hasViews: true}.compare(ctx, f)
 }
 
-// historyEvents is the eventSource of the lists.
-func (r *run) historyEvents(ctx context.Context, streams []*stored, visit func(*event.Envelope) error) error {
-	prefixes := make([]readstore.StreamPrefix, len(streams))
-	for i, stream := range streams {
-		prefixes[i] = readstore.StreamPrefix{Address: stream.address, Version: stream.version}
+// compareFormerList compares the states in the active version of a list that gets another ListVersion. Its rows are
+// replaced, but they show what the local stores contain.
+func (r *run) compareFormerList(ctx context.Context, f *findings, list *listing.List) error {
+	active, err := r.activeWithStates(ctx, list)
+	if err != nil || active.Number == 0 || active.SchemaVersion == list.SchemaVersion() {
+		return err
 	}
 
-	return readstore.VisitPrefixes(ctx, r.DB, prefixes, visit)
+	return listTable{run: r, list: list, version: active.Number}.compare(ctx, f)
 }
 
-func (t *listTable) compareSample(ctx context.Context, found *sample) error {
-	var addresses []event.Address
-	for _, prefix := range found.prefixes() {
-		if prefix.Address.Aggregate == t.list.Type.Name {
-			addresses = append(addresses, prefix.Address)
-		}
+// activeWithStates returns the version of a list that readers see, if its states have the program's decider.Version.
+// Otherwise it returns the zero value.
+func (r *run) activeWithStates(ctx context.Context, list *listing.List) (rebuild.Version, error) {
+	model := lists.Model{List: list}
+	versions, err := r.storedVersions(ctx, model)
+	active, _ := rebuild.Of(versions, operator.VersionActive)
+	if active.StorageID == "" || !list.HasStatesOf(active.SchemaVersion) || r.isDisposable(model, active) {
+		return rebuild.Version{}, err
 	}
 
-	for page := range slices.Chunk(addresses, pageRows) {
-		var ids, tenants []string
-		for _, address := range page {
-			ids = append(ids, string(address.Stream))
-			tenants = append(tenants, address.Tenant)
-		}
-
-		const condition = `(id, tenant) IN (SELECT * FROM unnest($3::text[], $4::text[]))`
-		if _, err := t.comparePage(ctx, t.deadline, condition, ids, tenants); err != nil {
-			return err
-		}
-
-		for _, address := range page {
-			t.first[address] = true
-		}
-	}
-
-	return nil
+	return active, err
 }
 
-func (t *listTable) compareAll(ctx context.Context, deadline time.Time) error {
+// listTable is a version of a list whose states have the program's decider.Version.
+type listTable struct {
+	*run
+	list    *listing.List
+	version int
+	// hasViews is true if the version also has the program's ListVersion.
+	hasViews bool
+}
+
+func (t listTable) name() string {
+	return pgx.Identifier{t.Store.Version(t.list.Name(), t.version), "states"}.Sanitize()
+}
+
+func (t listTable) compare(ctx context.Context, f *findings) error {
+	var done, total int64
+	if err := pg.ScanWithoutTimeouts(ctx, t.Store.Pool(), `SELECT count(*) FROM `+t.name(), nil, &total); err != nil {
+		return err
+	}
+
+	comparer := &stateComparer{run: t.run, findings: f}
 	var after event.Address
-	for !t.hasRefused(stateNumber(t.list.Type)) {
-		last, err := t.comparePage(ctx, deadline, `(id, tenant) > ($3, $4)`, string(after.Stream), after.Tenant)
-		if err != nil || last.Stream == "" {
+	for {
+		f.setProgress(done, total)
+		page, gaps, err := t.readPage(ctx, after)
+		if err != nil {
 			return err
 		}
-
-		after = last
-	}
-
-	return nil
-}
-
-// comparePage compares the first rows that meet a condition, whose arguments begin at $3. It returns the address of the
-// last row, which is zero if there is none.
-func (t *listTable) comparePage(
-	ctx context.Context, deadline time.Time, condition string, args ...any,
-) (last event.Address, err error) {
-	limited, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-
-	// After a dropped event, the row lacks its effect for good. The row of a stream with dead letters is merely behind.
-	typ := t.list.Type
-	table := pgx.Identifier{t.DB.Version(t.list.Name(), t.version.Number), "states"}.Sanitize()
-	rows, _ := t.DB.Query(limited, `SELECT id, tenant, version, updated_at, snapshot, state::text, `+t.membersSQL()+`,
-			EXISTS (SELECT FROM {meta}.dropped d WHERE d.consumer = $1 AND d.version = $2 AND d.stream = `+keySQL(typ)+`)
-		FROM `+table+` s WHERE `+condition+fmt.Sprintf(` ORDER BY id, tenant LIMIT %d`, pageRows),
-		append([]any{t.list.Name(), t.version.Number}, args...)...)
-	defer rows.Close()
-
-	var streams []*stored
-	for rows.Next() {
-		stream := &stored{typ: typ, address: typ.At("", "")}
-		var view []byte
-		var members aggregates.Members
-		var hasGap bool
-		err := rows.Scan(&stream.address.Stream, &stream.address.Tenant, &stream.version, &stream.recorded,
-			&stream.state, &view, &members, &hasGap)
-		if err != nil {
-			return last, err
+		if len(page) == 0 {
+			return comparer.finish(ctx)
 		}
 
-		last = stream.address
-		if t.first[last] {
-			continue
-		}
-
-		t.rows++
-		if t.hasViews {
-			stream.list = t.list
-			if stream.row, err = rowDocument(view, members); err != nil {
-				return last, err
+		for _, stream := range page {
+			// The row of a stream with dead letters is merely behind, but it lacks a dropped event for good.
+			if gaps[stream.address.Key()] {
+				f.leaveOut("an operator has dropped some of their events")
+			} else if err := comparer.add(ctx, stream); err != nil {
+				return err
 			}
 		}
 
-		if !hasGap && stream.version <= maxStoredVersion {
-			streams = append(streams, stream)
+		after = page[len(page)-1].address
+		done += int64(len(page))
+	}
+}
+
+// readPage returns the rows after a stream, and those of their streams that have dropped events.
+func (t listTable) readPage(ctx context.Context, after event.Address) ([]*stored, map[event.StreamKey]bool, error) {
+	db, typ := t.Store.Pool(), t.list.Type
+	rows, _ := db.Query(ctx, fmt.Sprintf(`SELECT id, tenant, version, updated_at, snapshot, state::text, %s FROM %s
+		WHERE (id, tenant) > ($1, $2) ORDER BY id, tenant LIMIT %d`, t.membersSQL(), t.name(), pageStreams),
+		string(after.Stream), after.Tenant)
+	defer rows.Close()
+
+	var page group
+	var keys []string
+	for isFull := false; !isFull && rows.Next(); {
+		stream := &stored{typ: typ, address: typ.At("", "")}
+		if t.hasViews {
+			stream.list = t.list
 		}
+
+		err := rows.Scan(&stream.address.Stream, &stream.address.Tenant, &stream.version, &stream.recorded,
+			&stream.state, &stream.view, &stream.members)
+		if err != nil {
+			return nil, nil, err
+		}
+
+		keys = append(keys, string(stream.address.Key()))
+		isFull = page.add(stream, pageStreams)
 	}
 
+	rows.Close()
 	if err := rows.Err(); err != nil {
-		return last, err
+		return nil, nil, err
 	}
 
-	return last, t.compare(ctx, deadline, streams)
+	// The rows are read first, because an event is dropped before the row passes it.
+	gaps := map[event.StreamKey]bool{}
+	var key event.StreamKey
+	rows, _ = db.Query(ctx, `SELECT stream FROM {meta}.dropped
+		WHERE consumer = $1 AND version = $2 AND stream = ANY($3)`, t.list.Name(), t.version, keys)
+	_, err := pgx.ForEachRow(rows, []any{&key}, func() error {
+		gaps[key] = true
+		return nil
+	})
+	return page.streams, gaps, err
 }
 
 // membersSQL returns the expression for the aggregates.Members of a row, as JSON.
-func (t *listTable) membersSQL() string {
+func (t listTable) membersSQL() string {
 	var arguments []string
 	for _, relation := range t.list.Type.Relations {
 		users := listing.RelationColumn(relation)
@@ -197,30 +152,4 @@ func (t *listTable) membersSQL() string {
 	}
 
 	return "jsonb_build_object(" + strings.Join(arguments, ", ") + ")"
-}
-
-// keySQL returns the expression for the event.StreamKey of the row s.
-func keySQL(typ *aggregates.Type) string {
-	const tenant, id = "\x01", "\x02"
-	key := string(typ.At(tenant, id).Key())
-	return "'" + strings.NewReplacer(tenant, "' || s.tenant || '", id, "' || s.id || '").Replace(key) + "'"
-}
-
-// reportTypes logs the result, with the event types that none of the compared streams has.
-func (t *listTable) reportTypes(found *sample) {
-	what := "the list " + t.list.Name()
-	if t.hasRefused(stateNumber(t.list.Type)) || (t.rows == 0 && t.err == nil) {
-		return
-	}
-
-	t.report(what, t.rows, t.err)
-	for _, name := range t.list.Type.Events {
-		switch {
-		case t.types[name], name == personal.ForgottenType, name == aggregates.DeletedType:
-		case found.has(eventType{t.list.Type.Name, name}):
-			t.leaveOut("the event type "+name+" in "+what, "none of the compared streams has such an event")
-		case !found.isComplete:
-			t.leaveOut("the event type "+name+" in "+what, "no such event was found in time")
-		}
-	}
 }

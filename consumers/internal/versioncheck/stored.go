@@ -2,12 +2,8 @@ package versioncheck
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -17,15 +13,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
-// This file compares stored states with a fold of their events. rows.go and snapshots.go find both.
+// This file compares stored states with a fold of their events. rows.go and snapshots.go find the states.
 
+// The history is read for a page of streams at a time. The streams that it lacks are collected in larger groups,
+// because each group takes a pass over the log.
 const (
-	// maxStoredVersion is the length of the longest stream that is compared. To confirm a difference, all events of its
-	// stream must be in memory.
-	maxStoredVersion = 200_000
-	// The limits of the events that are decrypted together.
-	batchEvents = 1000
-	batchBytes  = 4 << 20
+	pageStreams  = 500
+	groupStreams = 50_000
+	groupBytes   = 16 << 20
+	// maxRepeatedEvents limits the streams that are folded again and again, for which their events must be in memory.
+	maxRepeatedEvents = 200_000
 )
 
 // stored is a stream as an earlier release has stored it.
@@ -36,260 +33,305 @@ type stored struct {
 	// recorded is the time of the last event. It differs if the log has lost that event, and has another in its place.
 	recorded time.Time
 	state    []byte
-	// list is set if row must be compared, too. row is a rowDocument.
-	list *listing.List
-	row  document
+	// list is set if the view and the members must be compared, too. view is nil if the stream is hidden.
+	list    *listing.List
+	view    []byte
+	members aggregates.Members
 }
 
-// eventSource visits the events of some streams up to their stored versions, each stream's in order. It may leave out
-// events, and visit others. An event is valid only during its visit.
-type eventSource func(ctx context.Context, streams []*stored, visit func(*event.Envelope) error) error
+func stateNumber(typ *aggregates.Type) number {
+	return number{"aggregate", typ.Name, "decider.Version", int(typ.Version)}
+}
 
-// comparison compares the streams of a log or of a list.
-type comparison struct {
+func listNumber(list *listing.List) number {
+	return number{"list", list.Name(), "cqrsflow.ListVersion", list.Version}
+}
+
+// group is some stored streams of one log.
+type group struct {
+	streams []*stored
+	bytes   int
+}
+
+// add adds a stream, and reports whether the group is full.
+func (g *group) add(stream *stored, maxStreams int) bool {
+	g.streams = append(g.streams, stream)
+	g.bytes += len(stream.state) + len(stream.view)
+	return len(g.streams) >= maxStreams || g.bytes >= groupBytes
+}
+
+func (g *group) take() []*stored {
+	streams := g.streams
+	*g = group{}
+	return streams
+}
+
+// stateComparer compares the stored streams of one log.
+type stateComparer struct {
 	*run
-	events eventSource
-
-	compared int
-	// types contains the event types of the compared streams.
-	types map[string]bool
-	// settled contains the fields whose differences have been examined.
-	settled map[storedField]bool
+	findings *findings
+	// forHistory and forLog are the streams that wait for each source of events.
+	forHistory, forLog group
 }
 
-// storedField is a field of the states or of a list's rows.
-type storedField struct {
-	number number
-	name   string
+// add compares a stream now or later.
+func (c *stateComparer) add(ctx context.Context, stream *stored) error {
+	if !c.forHistory.add(stream, pageStreams) {
+		return nil
+	}
+
+	return c.compareWithHistory(ctx)
 }
 
-func (r *run) newComparison(events eventSource) *comparison {
-	return &comparison{run: r, events: events, types: map[string]bool{}, settled: map[storedField]bool{}}
+// finish compares the remaining streams.
+func (c *stateComparer) finish(ctx context.Context) error {
+	if err := c.compareWithHistory(ctx); err != nil {
+		return err
+	}
+
+	return c.compareWithLog(ctx)
+}
+
+func (c *stateComparer) compareWithHistory(ctx context.Context) error {
+	lacking, err := c.compare(ctx, c.historyEvents, c.forHistory.take())
+	if err != nil {
+		return err
+	}
+
+	for _, stream := range lacking {
+		if !c.forLog.add(stream, groupStreams) {
+			continue
+		}
+
+		if err := c.compareWithLog(ctx); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+func (c *stateComparer) compareWithLog(ctx context.Context) error {
+	lacking, err := c.compare(ctx, c.logEvents, c.forLog.take())
+	for range lacking {
+		c.findings.leaveOut("the log has lost their events")
+	}
+
+	return err
 }
 
 // folding is a stream whose events are being applied.
 type folding struct {
 	*stored
 	aggregates.Snapshot
-	types map[string]bool
+	// reached and reachedAt are the version and the recorded time of the last event, even after an error.
+	reached   event.Version
+	reachedAt time.Time
+	// isErased is true if the stored state may have been computed from data that no longer exists.
+	isErased bool
+	err      error
 }
 
-// errIncomparable means that a stream's fold can rightly differ from its stored state.
-var errIncomparable = errors.New("the stream cannot be compared")
-
-// apply applies the next event.
-func (f *folding) apply(e *event.Envelope) error {
-	if e.Type == personal.ForgottenType || e.Type == aggregates.DeletedType {
-		return errIncomparable
+// apply applies an event if it is the next one.
+func (f *folding) apply(e *event.Envelope, isErased bool) {
+	if e.Version != f.reached+1 || e.Version > f.version {
+		return
 	}
 
-	f.types[e.Type] = true
-	return usercode.Catch(func() (err error) {
+	f.reached, f.reachedAt = e.Version, e.RecordedTime
+	f.isErased = f.isErased || isErased || e.Type == personal.ForgottenType
+	if f.err != nil {
+		return
+	}
+
+	f.err = usercode.Catch(func() (err error) {
+		if e.Version == 1 {
+			f.Snapshot = f.typ.EmptySnapshot()
+		}
+
 		f.Snapshot, err = f.typ.Extend(f.Snapshot, e)
 		return err
 	})
 }
 
-func startFolding(stream *stored) *folding {
-	return &folding{stored: stream, Snapshot: stream.typ.EmptySnapshot(), types: map[string]bool{}}
+// isComplete reports whether the stream has got the events from which its stored state was computed.
+func (f *folding) isComplete() bool {
+	return f.reached == f.version && f.reachedAt.Sub(f.recorded).Abs() < time.Microsecond // as precise as PostgreSQL
 }
 
-// result is what a release computes for a stream. row is nil without a list.
-type result struct{ state, row document }
+// compare compares the streams whose events a source has, and returns the others.
+func (c *stateComparer) compare(
+	ctx context.Context, source eventSource, streams []*stored,
+) (lacking []*stored, _ error) {
+	if len(streams) == 0 {
+		return nil, nil
+	}
 
-func (f *folding) result() (result, error) {
-	return usercode.CatchResult(func() (computed result, err error) {
-		if computed.state, err = stateDocument(f.typ, f.State); err != nil || f.list == nil {
-			return computed, err
-		}
-
-		computed.row, err = listDocument(f.typ, f.address.Stream, f.State)
-		return computed, err
-	})
-}
-
-// difference is a stream for which the program computes another value of a field.
-type difference struct {
-	*stored
-	value string
-}
-
-// compare folds streams until the deadline, and compares those that it has completed. It skips a stream that has been
-// erased or deleted, or that has an event which the program cannot apply, such as one of a later release.
-func (c *comparison) compare(ctx context.Context, deadline time.Time, streams []*stored) error {
-	open := map[event.Address]*folding{}
+	folds := make(map[event.Address]*folding, len(streams))
 	for _, stream := range streams {
-		open[stream.address] = startFolding(stream)
+		folds[stream.address] = &folding{stored: stream}
 	}
 
-	differences := map[storedField]difference{}
-	err := c.readClear(ctx, deadline, streams, func(e *event.Envelope, isErased bool) {
-		stream := open[e.Address()]
-		if stream == nil || e.Version != stream.Version+1 {
-			return
-		}
-
-		if isErased || stream.apply(e) != nil {
-			delete(open, stream.address)
-		} else if stream.Version == stream.version {
-			delete(open, stream.address)
-			c.compareFolded(stream, differences)
-		}
-	})
-
-	byRank := func(a, b storedField) int {
-		return cmp.Or(cmp.Compare(a.number.rank, b.number.rank), cmp.Compare(a.name, b.name))
-	}
-	for _, field := range slices.SortedFunc(maps.Keys(differences), byRank) {
-		found := differences[field]
-		if !c.hasRefused(field.number) && !c.hasRefused(stateNumber(found.typ)) {
-			err = errors.Join(err, c.confirm(ctx, field, found))
-		}
-	}
-
-	return err
-}
-
-// compareFolded adds the fields of a stream that differ for the first time to differences.
-func (c *comparison) compareFolded(stream *folding, differences map[storedField]difference) {
-	if stream.RecordedTime.Sub(stream.recorded).Abs() >= time.Microsecond { // the precision of PostgreSQL
-		return
-	}
-
-	state, decodeErr := stream.typ.Codec.DecodeState(stream.state)
-	computed, err := stream.result()
-	if err != nil || decodeErr != nil {
-		return
-	}
-
-	storedState, err := stateDocument(stream.typ, state)
-	if err != nil {
-		return
-	}
-
-	c.compared++
-	maps.Copy(c.types, stream.types)
-	add := func(n number, old, current document) {
-		for _, name := range old.differences(current) {
-			field := storedField{n, name}
-			if !c.settled[field] {
-				c.settled[field] = true
-				differences[field] = difference{stream.stored, current[name]}
-			}
-		}
-	}
-	add(stateNumber(stream.typ), storedState, computed.state)
-	if stream.list != nil {
-		add(listNumber(stream.list), stream.row, computed.row)
-	}
-}
-
-// confirm refuses the program if it computes the same difference again and again.
-func (c *comparison) confirm(ctx context.Context, field storedField, found difference) error {
-	var events []*event.Envelope
-	hasErased := false
-	err := c.readClear(ctx, c.limit(), []*stored{found.stored}, func(e *event.Envelope, isErased bool) {
-		if int(e.Version) == len(events)+1 {
-			events = append(events, e)
-			hasErased = hasErased || isErased
-		}
-	})
-	if err != nil || hasErased || len(events) != int(found.version) {
-		delete(c.settled, field) // The stream has just changed, so another one must show the difference.
-		return err
-	}
-
-	isRepeatable, err := repeat(ctx, func() (bool, error) {
-		stream := startFolding(found.stored)
-		for _, e := range events {
-			if err := stream.apply(e); err != nil {
-				return false, err
-			}
-		}
-
-		again, err := stream.result()
-		if field.number == stateNumber(found.typ) {
-			return again.state[field.name] == found.value, err
-		}
-
-		return again.row[field.name] == found.value, err
+	err := c.readClear(ctx, source, streams, func(e *event.Envelope, isErased bool) {
+		folds[e.Address()].apply(e, isErased)
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	if isRepeatable {
-		c.refuse(field.number, fmt.Sprintf("%s of %s", describeField(field.name), found.address))
-	} else {
-		c.leaveOut(describeField(field.name)+" of "+field.number.owner, unrepeatable)
+	for _, stream := range streams {
+		folded := folds[stream.address]
+		if !folded.isComplete() {
+			lacking = append(lacking, stream)
+		} else if err := c.compareFolded(ctx, source, folded); err != nil {
+			return nil, err
+		}
+	}
+
+	return lacking, nil
+}
+
+// aspect is the state of a stream or its row in a list.
+type aspect struct {
+	number   number
+	stored   func() (document, error)
+	computed func(state any) (document, error)
+}
+
+// aspects returns what may differ in a folded stream. The state comes first, because its number also rebuilds the list.
+func (f *folding) aspects() (all []aspect) {
+	if encoded, err := f.typ.Codec.EncodeState(nil, f.State); err != nil || !bytes.Equal(encoded, f.state) {
+		all = append(all, aspect{
+			number: stateNumber(f.typ),
+			stored: func() (document, error) {
+				state, err := f.typ.Codec.DecodeState(f.state)
+				if err != nil {
+					return nil, err
+				}
+
+				return stateDocument(f.typ, state)
+			},
+			computed: func(state any) (document, error) { return stateDocument(f.typ, state) },
+		})
+	}
+
+	if f.list != nil {
+		all = append(all, aspect{
+			number:   listNumber(f.list),
+			stored:   func() (document, error) { return rowDocument(f.view, f.members) },
+			computed: func(state any) (document, error) { return listDocument(f.typ, f.address.Stream, state) },
+		})
+	}
+
+	return all
+}
+
+// errErased means that a stream differs, but has erased fields.
+var errErased = errors.New("their personal data has been erased")
+
+// compareFolded adds the result for a complete stream to the findings.
+func (c *stateComparer) compareFolded(ctx context.Context, source eventSource, folded *folding) error {
+	f := c.findings
+	failed, err := stateNumber(folded.typ), folded.err
+	if err == nil {
+		failed, err = c.compareAspects(ctx, source, folded)
+	}
+
+	_, isOutage := errors.AsType[outageError](err)
+	switch {
+	case ctx.Err() != nil, isOutage:
+		return errors.Join(ctx.Err(), err)
+	case err == nil:
+		f.countCompared()
+	case folded.isErased, errors.Is(err, errErased):
+		f.leaveOut(errErased.Error())
+	case usercode.IsPanic(err):
+		f.countCompared()
+		f.refuse(failed, folded.address.String()+": "+err.Error()+"; correct that first")
+	default:
+		f.update(func() {
+			f.unreadable++
+			f.readError = folded.typ.Redact(err)
+		})
 	}
 
 	return nil
 }
 
-// readClear visits copies of the streams' events, with their personal fields decrypted. It also visits those that it
-// has read when the deadline ends the reading.
-func (c *comparison) readClear(
-	ctx context.Context, deadline time.Time, streams []*stored, visit func(e *event.Envelope, isErased bool),
-) error {
-	versions := map[event.Address]event.Version{}
-	for _, stream := range streams {
-		versions[stream.address] = stream.version
+// compareAspects examines the first aspect that differs. An error comes with the number of its aspect.
+func (c *stateComparer) compareAspects(ctx context.Context, source eventSource, folded *folding) (number, error) {
+	refold := c.refolder(ctx, source, folded)
+	for _, a := range folded.aspects() {
+		compute := func(state any) (document, error) {
+			return usercode.CatchResult(func() (document, error) { return a.computed(state) })
+		}
+		stored, storedErr := a.stored()
+		computed, err := compute(folded.State)
+		switch {
+		case storedErr != nil, err != nil:
+			return a.number, errors.Join(storedErr, err)
+		case len(stored.differences(computed)) == 0:
+			continue
+		case folded.isErased:
+			return a.number, errErased
+		}
+
+		isRefused, err := c.findings.examine(ctx, candidate{
+			number:      a.number,
+			name:        folded.address.String(),
+			hidesValues: folded.typ.Personal,
+			stored:      stored,
+			computed:    computed,
+			recompute: func() (document, error) {
+				state, err := refold()
+				if err != nil {
+					return nil, err
+				}
+
+				return compute(state)
+			},
+		})
+		if err != nil || isRefused {
+			return a.number, err
+		}
 	}
 
-	var batch []*event.Envelope
-	size := 0
-	flush := func() error {
-		erased, err := personal.DecryptFor(ctx, c.Cipher, personal.ForState, batch...)
-		if err != nil {
-			return err
-		}
-
-		for _, e := range batch {
-			visit(e, erased[e])
-		}
-
-		batch, size = nil, 0
-		return nil
-	}
-
-	limited, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	err := c.events(limited, streams, func(e *event.Envelope) error {
-		if e.Version > versions[e.Address()] {
-			return nil
-		}
-
-		copied := *e
-		copied.Data = bytes.Clone(e.Data)
-		batch = append(batch, &copied)
-		size += len(e.Data)
-		if len(batch) < batchEvents && size < batchBytes {
-			return nil
-		}
-
-		return flush()
-	})
-	if err != nil && !isTimeout(err) {
-		return err
-	}
-
-	return errors.Join(err, flush())
+	return number{}, nil
 }
 
-// report logs the result. total is the number of streams that were tried, and err the reason why there were no more.
-func (c *comparison) report(what string, total int, err error) {
-	if total > 0 {
-		c.Log.Info("compared with the events", "what", what, "streams", c.compared)
-	}
+// outageError is an error of a server, as opposed to one of a stream.
+type outageError struct{ error }
 
-	switch skipped := total - c.compared; {
-	case isTimeout(err):
-		c.leaveOut("the other streams of "+what, outOfTime)
-	case err != nil:
-		c.leaveOut("the other streams of "+what, usercode.RedactError(err).Error())
-	case skipped > 0:
-		c.leaveOut(fmt.Sprintf("%d streams of %s", skipped, what),
-			"they are erased, deleted, dead-lettered or too long, or the program cannot read all their events")
+func (e outageError) Unwrap() error { return e.error }
+
+// refolder returns a function that computes the state of a stream again. It keeps the events of a short stream.
+func (c *stateComparer) refolder(ctx context.Context, source eventSource, first *folding) func() (any, error) {
+	var kept []*event.Envelope
+	return func() (any, error) {
+		again := &folding{stored: first.stored}
+		for _, e := range kept {
+			again.apply(e, false)
+		}
+
+		if len(kept) == 0 {
+			err := c.readClear(ctx, source, []*stored{first.stored}, func(e *event.Envelope, isErased bool) {
+				again.apply(e, isErased)
+				if first.version <= maxRepeatedEvents {
+					kept = append(kept, e)
+				}
+			})
+			if err != nil {
+				return nil, outageError{err}
+			}
+		}
+
+		switch {
+		case again.isErased: // That has happened just now.
+			return nil, errErased
+		case !again.isComplete():
+			return nil, outageError{errors.Join(event.ErrUnavailable, errors.New("the history has just been replaced"))}
+		}
+
+		return again.State, again.err
 	}
 }

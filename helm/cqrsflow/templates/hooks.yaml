@@ -92,6 +92,9 @@ spec:
       - action: Ignore
         onPodConditions: [{type: DisruptionTarget, status: "True"}]
   {{- $migrate := list "migrate" "--no-topics" "--config" "/etc/cqrsflow/config/config.yaml" }}
+  {{- with .Values.migrate.compareTimeout }}{{ $migrate = concat $migrate (list "--compare-timeout" .) }}{{ end }}
+  {{- if .Values.migrate.acceptPartial }}{{ $migrate = append $migrate "--accept-partial" }}{{ end }}
+  {{- with .Values.migrate.accept }}{{ $migrate = concat $migrate (list "--accept" (join "," .)) }}{{ end }}
   template:
     {{- include "cqrsflow.hook.podTemplate" (set $hook "containers" (dict "cqrsflow" $migrate)) | nindent 4 }}
 {{- end }}

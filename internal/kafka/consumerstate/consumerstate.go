@@ -51,6 +51,8 @@ type State struct {
 	Database Database
 	// IsProbed is true while a starting process asks whether that database is still in use.
 	IsProbed bool
+	// SnapshotRequest changes with each call of Topic.RequestSnapshots.
+	SnapshotRequest string
 	// Keys has the fingerprints of all signing keys that the system has had, and Name has its name.
 	Keys, Name Owner
 	// Unplaced contains the subscribers that had no offsets in Kafka when PostgreSQL was lost, with that time.
@@ -96,6 +98,9 @@ func (s *State) apply(record *kgo.Record) error {
 	}
 	if string(record.Key) == probeKey {
 		s.IsProbed = record.Value != nil
+	}
+	if string(record.Key) == snapshotsKey {
+		s.SnapshotRequest = string(record.Value)
 	}
 	if string(record.Key) == databaseKey {
 		s.Database = Database{}
@@ -163,6 +168,7 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 		maps.Copy(state.stores, last.stores)
 		state.Database = last.Database
 		state.IsProbed = last.IsProbed
+		state.SnapshotRequest = last.SnapshotRequest
 		state.Keys = last.Keys
 		state.Name = last.Name
 		span.From = last.next

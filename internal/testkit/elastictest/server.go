@@ -220,9 +220,15 @@ func (s *Server) get(idx *index, body []byte) (int, any) {
 	for _, id := range request.IDs {
 		if idx == nil {
 			documents = append(documents, object{"error": object{"type": "index_not_found_exception"}})
-		} else {
-			documents = append(documents, object{"found": idx.documents[id] != "", "_version": idx.versions[id]})
+			continue
 		}
+
+		document := object{"found": idx.documents[id] != "", "_version": idx.versions[id]}
+		if idx.documents[id] != "" {
+			document["_source"] = json.RawMessage(idx.documents[id])
+		}
+
+		documents = append(documents, document)
 	}
 
 	return http.StatusOK, object{"docs": documents}

@@ -119,6 +119,10 @@ type Config struct {
 	HasLiveKeys func(context.Context, *personal.Key) (bool, error)
 	// Experiments determines which streams keep their variants. If nil, only a command's header selects a variant.
 	Experiments Experiments
+	// Executable identifies the program. In UncomparedLogs, it does not use the states that another executable has
+	// computed since the last snapshot round, but computes them again.
+	Executable     string
+	UncomparedLogs []string
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
 	// Isolated, if set, suspends the workers while this process is cut off from a server. They leave the group then.

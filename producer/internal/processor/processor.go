@@ -44,6 +44,8 @@ type Processor struct {
 	standby atomic.Pointer[standby]
 	// rebuilding limits how many stores are rebuilt at the same time.
 	rebuilding chan struct{}
+	// snapshotsRequestedAt is the time of the last call of RequestSnapshots, or nil.
+	snapshotsRequestedAt atomic.Pointer[time.Time]
 	// diskFull suspends the workers, and diskFilled wakes watchDisk. See disk.go.
 	diskFull   lifecycle.Switch
 	diskFilled chan struct{}

@@ -34,6 +34,9 @@ type restorer struct {
 	replaceStore func(*partition) error
 	// rebuilding limits how many stores are rebuilt at the same time, because that takes memory.
 	rebuilding chan struct{}
+	// executable and uncomparedLogs are those of the Config.
+	executable     string
+	uncomparedLogs []string
 	// following is true for a partition that another process owns. progress, if set, receives the offset of each event
 	// that has been read.
 	following bool
@@ -43,15 +46,17 @@ type restorer struct {
 // newRestorer returns a restorer for the partitions of the topics that info describes.
 func (p *Processor) newRestorer(log *slog.Logger, info topicInfo) *restorer {
 	return &restorer{
-		cipher:       p.cfg.Cipher,
-		admin:        p.admin,
-		checker:      p.checker,
-		prefix:       p.cfg.Prefix,
-		group:        p.cfg.group,
-		log:          log,
-		topicInfo:    info,
-		replaceStore: p.replaceStore,
-		rebuilding:   p.rebuilding,
+		cipher:         p.cfg.Cipher,
+		admin:          p.admin,
+		checker:        p.checker,
+		prefix:         p.cfg.Prefix,
+		group:          p.cfg.group,
+		log:            log,
+		topicInfo:      info,
+		replaceStore:   p.replaceStore,
+		rebuilding:     p.rebuilding,
+		executable:     p.cfg.Executable,
+		uncomparedLogs: p.cfg.UncomparedLogs,
 	}
 }
 
@@ -127,6 +132,12 @@ func (rs *restorer) update(ctx context.Context, part *partition, log bounds) (er
 	}()
 	if err := rs.catchUpOrRebuild(ctx, part, log); err != nil {
 		return err
+	}
+
+	if !part.prepared {
+		if err := part.store.SetNote(store.Executable, []byte(rs.executable)); err != nil {
+			return fmt.Errorf("restore %s: %w", part, err)
+		}
 	}
 
 	part.damaged = false
@@ -217,6 +228,12 @@ func (rs *restorer) catchUpOrRebuild(ctx context.Context, part *partition, log b
 		reusable = false
 	}
 
+	if reusable && !part.prepared && rs.hasUncomparedStates(part, &cp) {
+		rs.log.Info("discarding the local store: another executable has computed its latest states, and `cqrsflow "+
+			"migrate` has not compared them", "partition", part.String())
+		reusable = false
+	}
+
 	if reusable && part.damaged {
 		rs.log.Warn("discarding the damaged local store", "partition", part.String())
 		reusable = false
@@ -250,6 +267,19 @@ func (rs *restorer) catchUpOrRebuild(ctx context.Context, part *partition, log b
 
 	part.prepared = false
 	return rs.rebuild(ctx, part, log)
+}
+
+// hasUncomparedStates reports whether a store can have states that this executable would compute differently. Those in
+// snapshots have been compared with it.
+func (rs *restorer) hasUncomparedStates(part *partition, cp *store.Checkpoint) bool {
+	if !slices.Contains(rs.uncomparedLogs, part.typ.Name) {
+		return false
+	}
+
+	author, _, noteErr := part.store.Note(store.Executable)
+	last, roundErr := part.lastRound(time.Now())
+	return noteErr != nil || roundErr != nil ||
+		(string(author) != rs.executable && last.lastMarker.GetEvents() != cp.Events)
 }
 
 // newMissingStartError returns the error for a log whose beginning was deleted, and that has no snapshots to replace

@@ -59,6 +59,8 @@ type round struct {
 	// firstEpoch is the first epoch that can contain commands after lastMarker. It is 0 until this owner has completed
 	// a round, because an adopted marker does not record it (see adopt.go).
 	firstEpoch int64
+	// isRequested means that the next round need not wait until it is due.
+	isRequested bool
 	// begun means that a transaction of this round was committed.
 	begun bool
 	// incomplete means that a stream got no snapshot. The round then has no marker, because a marker covers all
@@ -89,7 +91,18 @@ func (p *partition) isRoundDue(now time.Time) bool {
 
 	isOld := now.Sub(p.round.beganAt) >= p.limits.roundAge
 	spacing := 1 + p.cp.EpochCount/roundSpacingEntries
-	return p.eventsSinceRound()/spacing >= p.limits.roundEvents || (isOld && p.needsTimedRound())
+	return p.eventsSinceRound()/spacing >= p.limits.roundEvents || (isOld && p.needsTimedRound()) ||
+		(p.round.isRequested && p.eventsSinceRound() > 0)
+}
+
+// RequestSnapshots begins a round in each owned partition that has changed since its last one.
+func (p *Processor) RequestSnapshots() {
+	p.snapshotsRequestedAt.Store(new(time.Now()))
+	for _, w := range p.workers {
+		w.mu.Lock()
+		w.wakeLocked()
+		w.mu.Unlock()
+	}
 }
 
 // needsTimedRound reports whether a round begins when the last round has reached its maximum age.
@@ -116,6 +129,8 @@ func (w *worker) nextRound(now time.Time) (next *ownedPartition, maxWait time.Du
 			continue
 		}
 
+		requestedAt := w.p.snapshotsRequestedAt.Load()
+		owned.part.round.isRequested = requestedAt != nil && owned.part.round.beganAt.Before(*requestedAt)
 		switch {
 		case owned.part.isRoundDue(now) && now.Before(owned.part.round.retryAt):
 			maxWait = min(maxWait, owned.part.round.retryAt.Sub(now))
@@ -231,6 +246,7 @@ func (p *partition) beginRound(now time.Time) {
 	current := &p.round
 	current.beganAt = now
 	current.from = p.cp.NextEvent
+	current.isRequested = false
 	current.begun = false
 	current.incomplete = false
 	current.mark = store.FirstMark()

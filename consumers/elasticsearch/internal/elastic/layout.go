@@ -59,6 +59,12 @@ func (l Layout) String() string {
 	return string(encoded)
 }
 
+// HasPipeline reports whether the settings name an ingest pipeline. The key can be nested or have a prefix.
+func (l Layout) HasPipeline() bool {
+	settings := Layout{Settings: l.Settings}.String()
+	return strings.Contains(settings, `default_pipeline":`) || strings.Contains(settings, `final_pipeline":`)
+}
+
 // CheckLayout returns an error that wraps event.ErrConfig if the server rejects a layout. It creates and deletes an
 // empty index, because the simulation of a template would need privileges for the whole cluster.
 func (c *Client) CheckLayout(ctx context.Context, name string, layout Layout) error {

@@ -54,6 +54,10 @@ func eventID(e *event.Recorded) string {
 	return e.Address().String() + versionSeparator + strconv.FormatInt(int64(e.Version), 10)
 }
 
+func metadataOf(e *event.Recorded) elastic.Metadata {
+	return elastic.Metadata{ID: e.Stream, Tenant: e.Tenant, Stream: e.Address().String()}
+}
+
 // eventSource is the source of an index of events. It builds the documents from the batch alone.
 type eventSource struct{ sink }
 
@@ -140,7 +144,7 @@ func (w *eventWriter) addEvent(ctx context.Context, e *event.Recorded) (count in
 		return 0, nil
 	}
 
-	metadata := elastic.Metadata{ID: e.Stream, Tenant: e.Tenant, Stream: e.Address().String()}
+	metadata := metadataOf(e)
 	for number, value := range values {
 		if err := w.addValue(ctx, documentID(e, number), metadata, value); err != nil {
 			return 0, err

@@ -34,8 +34,8 @@ func (x Index) Verify(ctx context.Context, db pg.DB, progress func(done, total i
 			"release, or after the deployment", event.ErrInvalid)
 	}
 
-	v := &verification{result: &result}
-	v.rowReader = rowReader{db: db, index: x, status: current, check: v.checkSameIndex}
+	v := newVerification(db, x, current)
+	v.result = &result
 	err = v.eachPage(ctx, "id, tenant", "true", nil, func(addresses []event.Address) error {
 		progress(result.Rows, 0)
 		return v.compareRows(ctx, addresses)
@@ -78,6 +78,12 @@ func (x Index) awaitComplete(ctx context.Context, db pg.DB) (status, error) {
 type verification struct {
 	rowReader
 	result *postgres.Comparison
+}
+
+func newVerification(db pg.DB, x Index, current status) *verification {
+	v := &verification{}
+	v.rowReader = rowReader{db: db, index: x, status: current, check: v.checkSameIndex}
+	return v
 }
 
 func (v *verification) checkSameIndex(current status) error {
@@ -157,8 +163,8 @@ type comparison struct {
 	isRejected bool
 }
 
-// compare reads the documents before the rows, so that no document can be newer than its rows.
-func (v *verification) compare(ctx context.Context, addresses []event.Address) ([]comparison, error) {
+// readBoth reads the documents before the rows, so that no document can be newer than its rows.
+func (v *verification) readBoth(ctx context.Context, addresses []event.Address) ([]*row, []elastic.Stored, error) {
 	ids := make([]string, len(addresses))
 	for i, address := range addresses {
 		ids[i] = string(address.Key())
@@ -166,10 +172,15 @@ func (v *verification) compare(ctx context.Context, addresses []event.Address) (
 
 	documents, err := v.index.Client.Get(ctx, v.status.name, ids...)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	rows, err := v.read(ctx, addresses)
+	return rows, documents, err
+}
+
+func (v *verification) compare(ctx context.Context, addresses []event.Address) ([]comparison, error) {
+	rows, documents, err := v.readBoth(ctx, addresses)
 	if err != nil {
 		return nil, err
 	}

@@ -100,10 +100,6 @@ func (d *editor) discardReadModels(ctx context.Context) error {
 		}
 	}
 
-	if err := consumerserver.ForgetDigests(ctx, store); err != nil {
-		return err
-	}
-
 	// A projection that the program no longer has must not come back with the rows of deleted events.
 	removed, err := store.OtherVersions(ctx, d.Program.StoredNames(d.Settings))
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 //	                       value is the stream's version before that, as a varint
 //	g <stream>             marks a stream for which a loader has written so many events that it needs a snapshot
 //	f <stream>             marks a stream for which a loader has written a Forgotten event (see personal.go)
-//	m, b, l, u, t          the notes (see Note)
+//	m, b, l, t, a          the notes (see Note)
 const (
 	kindCheckpoint = 'c'
 	kindHead       = 'h'
@@ -52,6 +52,8 @@ const (
 	DataLoss Note = 'l'
 	// StaleSince is the time since which a follower has not been able to apply erasures.
 	StaleSince Note = 't'
+	// Executable identifies the program that has last accepted or computed the states.
+	Executable Note = 'a'
 )
 
 // Cursor is a position among the changed streams, or in the deduplication window.

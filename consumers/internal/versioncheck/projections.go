@@ -1,0 +1,136 @@
+package versioncheck
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
+)
+
+// compareProjection compares the version of a custom projection that the program would keep.
+func (r *run) compareProjection(ctx context.Context, f *findings, projection readmodel.Projection) error {
+	model := projection.Model
+	version, err := r.versionToCompare(ctx, f, model)
+	if err != nil || version == 0 {
+		return err
+	}
+
+	diff, err := r.Store.CompareRelease(ctx, projection, r.Runner, version, maxExamples, f.setProgress)
+	if err != nil {
+		return err
+	}
+
+	if diff.IsPersonal {
+		for i := range diff.Tables {
+			diff.Tables[i].HideValues(func(key string) bool { return r.isStream(ctx, key) })
+		}
+	}
+
+	if len(diff.Volatile) > 0 {
+		f.note(strings.Join(diff.Volatile, ", "), "the values come from a clock, a sequence, chance or erased data")
+	}
+	if declared := readmodel.VolatileColumnsOf(model); len(declared) > 0 && diff.Rows > 0 {
+		f.note(strings.Join(declared, ", "), "VolatileColumns names them")
+	}
+	if diff.MissingEvents > 0 {
+		f.note(fmt.Sprintf("the effects of %d events", diff.MissingEvents), "they are dead letters, or were dropped")
+	}
+	if diff.NewMigrations {
+		f.note("what the new migration files do to existing rows", "they run after the comparison")
+	}
+
+	f.update(func() {
+		f.compared = diff.Rows
+		f.differences = differencesOf(projection, diff)
+	})
+	return nil
+}
+
+// typesIn returns the members of a boundary, or else the aggregate type itself.
+func typesIn(log *aggregates.Type) []*aggregates.Type {
+	if len(log.Members) > 0 {
+		return log.Members
+	}
+
+	return []*aggregates.Type{log}
+}
+
+// isStream reports whether the history has a stream with an ID, such as "o-1" or "acme/o-1". Unlike other keys of rows,
+// such an ID is never personal data.
+func (r *run) isStream(ctx context.Context, key string) (isFound bool) {
+	tenant, id, hasTenant := strings.Cut(key, "/")
+	if !hasTenant {
+		tenant, id = "", key
+	}
+
+	var prefixes []readstore.StreamPrefix
+	for _, log := range r.Logs {
+		for _, typ := range typesIn(log) {
+			prefixes = append(prefixes, readstore.StreamPrefix{Address: typ.At(tenant, event.StreamID(id)), Version: 1})
+		}
+	}
+
+	_ = readstore.VisitPrefixes(ctx, r.Store.Pool(), prefixes, func(*event.Envelope) error { // An error hides the key.
+		isFound = true
+		return nil
+	})
+	return isFound
+}
+
+func differencesOf(projection readmodel.Projection, diff *postgres.ReleaseDiff) (all []Difference) {
+	model := projection.Model
+	if len(diff.Leaks) > 0 {
+		all = append(all, Difference{
+			Name: model.Name(),
+			Summary: fmt.Sprintf("the projection %s keeps personal data in %s after an erasure: correct its handler "+
+				"for decider.Forgotten, and raise its SchemaVersion if it has already missed erasures",
+				model.Name(), strings.Join(diff.Leaks, ", ")),
+		})
+	}
+
+	if len(diff.Tables) == 0 {
+		return all
+	}
+
+	var places, details []string
+	for _, table := range diff.Tables {
+		isOwn := func(column string) bool { return strings.HasPrefix(column, table.Table+".") }
+		if !slices.ContainsFunc(diff.Columns, isOwn) {
+			places = append(places, "the table "+table.Table)
+		}
+
+		details = append(details, fmt.Sprintf("%s: %d of %d rows changed, %d removed, %d added",
+			table.Table, table.Changed, table.OldRows, table.Removed, table.Added))
+		for _, example := range table.Examples {
+			if example.Key != "" || !diff.IsPersonal {
+				details = append(details, "  "+example.String())
+			}
+		}
+	}
+
+	if diff.NewDeadLetters > 0 {
+		details = append(details, fmt.Sprintf("This release dead-letters %d events that the projection has applied. "+
+			"Correct that first.", diff.NewDeadLetters))
+	}
+	if diff.NewMigrations {
+		details = append(details, "The rows were compared before the new migration files have run. If these files "+
+			"adapt the rows, accept the difference.")
+	}
+	if slices.Contains(projection.Sources, readmodel.Outcomes) {
+		details = append(details, "If a table is filled from outcomes, add it to the projection's RetainedTables.")
+	}
+	if len(diff.Columns) > 0 {
+		details = append(details, "If a column depends on more than the events, such as on the host or on another "+
+			"table, add it to the projection's VolatileColumns.")
+	}
+
+	n := number{"projection", model.Name(), "SchemaVersion", model.SchemaVersion()}
+	where := strings.Join(slices.Concat(diff.Columns, places), ", ")
+	return append(all, Difference{Name: n.name, Summary: n.refusal(where), Details: details})
+}
