@@ -35,7 +35,7 @@ func (c *migrateCmd) Run(env *cmdline.Env) error {
 		return cmdline.UsageError{Err: err}
 	}
 
-	verdict, err := application.Migrate(env.Ctx, c.NoTopics)
+	report, err := application.Migrate(env.Ctx, c.NoTopics)
 	if env.Ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		fmt.Fprintf(env.Stderr, "%s: stopped; readers still see the active versions, and the next migrate continues\n",
 			env.Name())
@@ -45,6 +45,6 @@ func (c *migrateCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	fmt.Fprintln(env.Stdout, verdict)
+	fmt.Fprintln(env.Stdout, report)
 	return nil
 }

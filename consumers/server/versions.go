@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/versioncheck"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 type (
@@ -9,18 +10,15 @@ type (
 	VersionChecker = versioncheck.Checker
 	// VersionCheck is the result of a VersionChecker.
 	VersionCheck = versioncheck.Result
-	// VersionDifference is a reason to refuse a release.
-	VersionDifference = versioncheck.Difference
 )
 
 // VersionChecker returns a checker for the verifier's servers that has the search indexes among the definitions.
-// isPaused reports whether a consumer is paused.
-func (v Verifier) VersionChecker(definitions []Definition, isPaused func(name string) bool) VersionChecker {
+func (v Verifier) VersionChecker(definitions []Definition, pauses map[string]operator.Pause) VersionChecker {
 	checker := VersionChecker{Store: v.Store, Runner: v.runnerConfig()}
 	for _, d := range definitions {
 		if d.IsIndex() && !d.Off {
 			index := versioncheck.Index{Projection: d.Projection, Documents: d.Documents}
-			index.IsPaused = isPaused(d.Model.Name())
+			_, index.IsPaused = pauses[d.Model.Name()]
 			checker.Indexes = append(checker.Indexes, index)
 		}
 	}

@@ -100,7 +100,7 @@ func checkDecisionAfterErasures(
 func checkPermissionsAfterErasures(t TB, typ *aggregates.Type, stream event.StreamID, state proto.Message) {
 	t.Helper()
 	before := factsOf(typ, stream, state)
-	for _, forgotten := range erasuresOf(stream, []proto.Message{state}) {
+	for _, forgotten := range personal.ErasuresOf(stream, state) {
 		after := factsOf(typ, stream, cleared(state, forgotten))
 		for _, name := range slices.Sorted(maps.Keys(before)) {
 			if difference := diff(before[name], after[name]); difference != "" {

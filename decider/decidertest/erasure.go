@@ -74,7 +74,7 @@ func (d derivation) check(t TB) (allErased []proto.Message) {
 		t.Fatalf("%s cannot be computed: %v", d.description, err)
 	}
 
-	for _, forgotten := range erasuresOf(d.stream, append(slices.Clip(d.events), original)) {
+	for _, forgotten := range personal.ErasuresOf(d.stream, append(slices.Clip(d.events), original)...) {
 		var emptied []proto.Message
 		for _, e := range d.events {
 			emptied = append(emptied, cleared(e, forgotten))
@@ -164,24 +164,6 @@ func hasContent(l personal.Leaf) bool {
 }
 
 func isWordCharacter(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
-
-// erasuresOf returns an erasure for each subject of the messages, followed by the erasure of all subjects.
-func erasuresOf(stream event.StreamID, messages []proto.Message) []*decider.Forgotten {
-	var subjects []string
-	for _, message := range messages {
-		personal.Each(message, func(parent protoreflect.Message, mark personal.Mark) {
-			subjects = append(subjects, personal.ForStream(decider.Forget(mark.SubjectIn(parent)), stream).Subject)
-		})
-	}
-
-	slices.Sort(subjects)
-	var erasures []*decider.Forgotten
-	for _, subject := range slices.Compact(subjects) {
-		erasures = append(erasures, personal.ForStream(decider.Forget(subject), stream))
-	}
-
-	return append(erasures, decider.ForgetAll())
-}
 
 // describe returns a phrase such as `the erasure of the subject "g-1"`.
 func describe(forgotten *decider.Forgotten) string {

@@ -42,6 +42,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
 // TB is the subset of testing.TB that this package uses. The type rapid.T also implements it.
@@ -142,7 +143,7 @@ func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	if typ.Personal {
 		change := streamChange{typ: typ, id: command.Stream, before: s.State(), events: events}
 		checkCopies(s.t, command.Body, []streamChange{change}, err)
-		erasures := erasuresOf(command.Stream, []proto.Message{s.State()})
+		erasures := personal.ErasuresOf(command.Stream, s.State())
 		checkDecisionAfterErasures(s.t, command.Body, erasures, func(forgotten *decider.Forgotten) businessResult {
 			decided, err := Decide(s.aggregate, command, cleared(s.State(), forgotten).(S))
 			return businessResultOf([]streamChange{{typ: typ, id: command.Stream, events: decided}}, err)

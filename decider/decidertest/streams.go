@@ -178,7 +178,7 @@ func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 func erasuresIn(decision inmemory.Decision) (erasures []*decider.Forgotten) {
 	for _, stream := range decision.Streams {
 		if stream.Type.Personal {
-			erasures = append(erasures, erasuresOf(stream.ID, []proto.Message{stream.Before.State.(proto.Message)})...)
+			erasures = append(erasures, personal.ErasuresOf(stream.ID, stream.Before.State.(proto.Message))...)
 		}
 	}
 

@@ -51,14 +51,14 @@ func TestChangedIndexesAreRefused(t *testing.T) {
 
 	const remedy = " computes other values for 2 of 2 compared documents: raise its Version, which is 1"
 	requireRefusal(t, s.migrate(withIndexes(1, doubled)),
-		"of_events"+remedy, "booking/b-2@1.0: the field cents 250 → 500",
-		"of_states computes other values for 1 of 2", "booking/b-2: the field cents")
+		"of_events"+remedy, "booking/b-2@1.0: cents 250 → 500",
+		"of_states computes other values for 1 of 2", "booking/b-2: cents")
 	requireRefusal(t, s.migrate(withIndexes(1, withoutGuest)),
-		"of_events"+remedy, "of_states"+remedy, "the field guest")
+		"of_events"+remedy, "of_states"+remedy, ": guest")
 	require.NoError(t, s.migrate(withIndexes(1, original)))
 	assert.Contains(t, s.log(), "the index of_events: 2 documents")
 	assert.Contains(t, s.log(), "the index of_states: 2 documents")
-	assert.NotContains(t, s.log(), "left out")
+	assert.NotContains(t, s.log(), "Left out")
 	require.NoError(t, s.migrate(withIndexes(2, doubled)))
 
 	// That release is cancelled.

@@ -120,7 +120,7 @@ func TestCorrectProjectionsAreDeployed(t *testing.T) {
 			require.NoError(t, s.migrate(c.second))
 			assert.Contains(t, s.log(), "the projection revenue: 3 rows")
 			if c.leftOut == "" {
-				assert.NotContains(t, s.log(), "left out")
+				assert.NotContains(t, s.log(), "Left out")
 			} else {
 				assert.Contains(t, s.log(), c.leftOut)
 			}
@@ -170,7 +170,7 @@ func TestTheComparisonChangesNoTableOfTheApplication(t *testing.T) {
 	s.serve(charges)
 
 	require.NoError(t, s.migrate(charges))
-	assert.Contains(t, s.log(), "the projection revenue, because it writes to public.fees")
+	assert.Contains(t, s.log(), "everything in the projection revenue, because it writes to public.fees")
 	s.await(`SELECT fee = 1 FROM public.fees`)
 }
 
@@ -200,7 +200,7 @@ func TestAnErasureHidesOnlyTheColumnsThatDependOnIt(t *testing.T) {
 	first.awaitReadModels(usualEvents + 1)
 
 	require.NoError(t, s.migrate(storing(`($1, $2, $3 <> '', $3)`)))
-	assert.Contains(t, s.log(), `"revenue.has_name in the projection revenue`)
+	assert.Contains(t, s.log(), `  revenue.has_name in the projection revenue`)
 
 	err = s.migrate(storing(`($1, $2, $3 <> '', upper($3))`))
 	requireRefusal(t, err, "other values for revenue.name:")
@@ -241,7 +241,7 @@ func TestTenantsAndBoundariesAreCompared(t *testing.T) {
 	err = s.migrate(inTenants(release{owner: narrowOwner, onBooked: insertDouble}))
 	requireRefusal(t, err, raiseListVersion, raiseSchemaVersion)
 	require.NoError(t, s.migrate(inTenants(release{})))
-	assert.NotContains(t, s.log(), "left out")
+	assert.NotContains(t, s.log(), "Left out")
 
 	requireRefusal(t, s.migrate(inTenants(release{owner: narrowOwner})), "umbra/booking/b-1")
 	s.exec(`INSERT INTO cqrsflow_meta.dropped (consumer, version, aggregate, source, partition, "offset", stream,

@@ -55,18 +55,19 @@ func requireRefusal(t *testing.T, err error, texts ...string) {
 
 func TestChangedStatesViewsAndRelationsAreRefused(t *testing.T) {
 	s := newSystem(t)
-	s.serve(release{})
+	first := s.mustStart(release{})
+	first.sendUsualCommands()
 
 	for _, c := range []struct {
 		name    string
 		release release
 		want    []string
 	}{
-		{"a handler", release{afterBooked: addFee}, []string{raiseVersion, "3 of 3", "b-1: the field priceCents"}},
+		{"a handler", release{afterBooked: addFee}, []string{raiseVersion, "3 of 3", "b-1: priceCents"}},
 		{"a handler and the other number", release{afterBooked: addFee, listVersion: 2}, []string{raiseVersion}},
 		{"a view", release{view: hidePrice}, []string{raiseListVersion, "priceCents"}},
 		{"a view of personal data", release{view: func(s *hotelv1.Booking) { s.Contact = nil }}, []string{"contact"}},
-		{"a relation", release{owner: narrowOwner}, []string{raiseListVersion, "booking/b-2: the relation owner"}},
+		{"a relation", release{owner: narrowOwner}, []string{raiseListVersion, "booking/b-2: (relation owner)"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			err := s.migrate(c.release)
@@ -75,6 +76,7 @@ func TestChangedStatesViewsAndRelationsAreRefused(t *testing.T) {
 		})
 	}
 
+	first.stop()
 	for _, role := range []string{"command", "project", "api"} {
 		t.Run("the role "+role+" without migrate", func(t *testing.T) {
 			_, err := s.start(release{afterBooked: addFee}, role)
@@ -157,8 +159,8 @@ func TestEveryRowIsCompared(t *testing.T) {
 	requireRefusal(t, s.migrate(release{onBooked: `INSERT INTO revenue VALUES ($1, least($2, 900), $3 <> '')`}),
 		raiseSchemaVersion, fmt.Sprintf("1 of %d rows changed", streams+1))
 	require.NoError(t, s.migrate(release{}))
-	assert.Contains(t, s.log(), fmt.Sprintf(`what="the list bookings: %d rows"`, streams+1))
-	assert.Contains(t, s.log(), fmt.Sprintf(`what="the projection revenue: %d rows"`, streams+1))
+	assert.Contains(t, s.log(), fmt.Sprintf("the list bookings: %d rows", streams+1))
+	assert.Contains(t, s.log(), fmt.Sprintf("the projection revenue: %d rows", streams+1))
 }
 
 // counters is a release without a list and without personal data, so its first snapshots are ten minutes away. Each
@@ -194,7 +196,7 @@ func TestAnAggregateWithoutAListIsComparedBeforeItsFirstSnapshot(t *testing.T) {
 	require.NoError(t, send(&hotelv1.Anonymize{}))
 
 	careless, _ := counters("careless", 2, 1)
-	requireRefusal(t, s.migrate(careless), raiseVersion, `booking/c-1: the field text "1" → "2"`)
+	requireRefusal(t, s.migrate(careless), raiseVersion, `booking/c-1: text "1" → "2"`)
 
 	correct, _ := counters("correct", 1, 1)
 	require.NoError(t, s.migrate(correct))
@@ -255,7 +257,7 @@ func TestAProcessWithoutPostgreSQLComparesTheSnapshots(t *testing.T) {
 	first.stop()
 
 	_, err := s.start(releaseWith(2, 1), "command")
-	requireRefusal(t, err, raiseVersion, "booking/c-1: the field text")
+	requireRefusal(t, err, raiseVersion, "booking/c-1: text")
 	s.mustStart(releaseWith(1, 1), "command").stop()
 	s.mustStart(releaseWith(2, 2), "command")
 }
@@ -372,12 +374,12 @@ func TestAnUnfinishedCheckFailsUnlessItIsAccepted(t *testing.T) {
 	careless := release{executable: "careless", afterBooked: addFee}
 
 	requireRefusal(t, s.migrateWith(careless, "COMPARE_TIMEOUT=0s"),
-		"the list bookings (nothing was compared): the time limit has ended", "the projection revenue",
+		"the list bookings: the time limit of 0s has ended", "the projection revenue",
 		"the snapshots of booking", "--compare-timeout", "--accept-partial")
 	requireRefusal(t, s.migrateWith(careless, "ACCEPT_PARTIAL=true"), raiseVersion)
 
 	require.NoError(t, s.migrateWith(careless, "COMPARE_TIMEOUT=0s", "ACCEPT_PARTIAL=true"))
-	assert.Contains(t, s.log(), "not compared with this release")
+	assert.Contains(t, s.log(), "NOT compared")
 	s.mustStart(careless)
 }
 
@@ -454,7 +456,7 @@ func TestAReleaseWhoseCheckCannotRunStarts(t *testing.T) {
 	s.exec(`ALTER VIEW cqrsflow_views.all_history_events_with_deleted RENAME COLUMN tenant TO other`)
 
 	s.mustStart(release{view: hidePrice}, "api")
-	assert.Contains(t, s.log(), "not compared with this release")
+	assert.Contains(t, s.log(), "NOT compared")
 	assert.Contains(t, s.log(), "a start does not compare everything")
 }
 

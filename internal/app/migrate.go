@@ -13,10 +13,11 @@ import (
 
 // Migrate prepares the servers for a deployment of the program, while another release may still be running. It applies
 // the topology unless skipsTopics is true, makes the checks of a start, compares the program with the stored data, and
-// builds the read models that the program needs. It must be called instead of Run, and only once.
-func (a *App) Migrate(ctx context.Context, skipsTopics bool) (Verdict, error) {
+// builds the read models that the program needs. It must be called instead of Run, and only once. The report says what
+// was compared.
+func (a *App) Migrate(ctx context.Context, skipsTopics bool) (report string, _ error) {
 	if a.run.hasBegun.Swap(true) {
-		return Verdict{}, errors.New("cqrsflow: Migrate needs an App that has not run")
+		return "", errors.New("cqrsflow: Migrate needs an App that has not run")
 	}
 	defer close(a.run.ended)
 
@@ -27,40 +28,40 @@ func (a *App) Migrate(ctx context.Context, skipsTopics bool) (Verdict, error) {
 	a.options.Embedding = nil
 	const embed = false
 	if err := a.program.Check(a.settings, embed); err != nil {
-		return Verdict{}, err
+		return "", err
 	}
 
 	group := lifecycle.New(lifecycle.Config{Logger: a.options.Logger})
-	verdict, err := a.migrate(ctx, group, skipsTopics)
+	report, err := a.migrate(ctx, group, skipsTopics)
 	if err == nil && !a.options.Standalone { // The subcommand prints it.
-		verdict.Log(a.options.Logger)
+		a.options.Logger.Info("migrate has ended", "report", report)
 	}
 
-	return verdict, errors.Join(err, stopNow(group))
+	return report, errors.Join(err, stopNow(group))
 }
 
 // migrate takes the first four steps of start, but then builds the read models instead of starting a role.
-func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics bool) (verdict Verdict, _ error) {
+func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics bool) (report string, _ error) {
 	host, err := a.newHost(group)
 	if err != nil {
-		return verdict, err
+		return "", err
 	}
 
 	ports, portsErr := openPorts(host)
 	_, featuresErr := prepareFeatures(a.program, host) // There are no servers to start without an Embedding.
 	if err := errors.Join(portsErr, featuresErr); err != nil {
-		return verdict, err
+		return "", err
 	}
 
 	measured := newProcessMetrics()
 	env, err := a.newEnv(ctx, host, ports, measured)
 	if err != nil {
-		return verdict, err
+		return "", err
 	}
 
 	features, err := openFeatures(ctx, a.program, env)
 	if err != nil {
-		return verdict, err
+		return "", err
 	}
 
 	const decides = false
@@ -70,45 +71,45 @@ func (a *App) migrate(ctx context.Context, group *lifecycle.Group, skipsTopics b
 		// retention of clear text, even though it is refused.
 		checkSchemas := func() (evolution.Result, error) { return history.Check(ctx, a.program.Described(decides)) }
 		if _, err := retry(ctx, env, checkSchemas); err != nil {
-			return verdict, err
+			return "", err
 		}
 
 		if err := retryStep(ctx, env, func() error { return a.applyTopology(ctx, env) }); err != nil {
-			return verdict, err
+			return "", err
 		}
 	}
 
 	verified, err := a.verifyLog(ctx, env, measured)
 	if err != nil {
-		return verdict, err
+		return "", err
 	}
 
 	if _, err := features.connect(ctx, env); err != nil {
-		return verdict, err
+		return "", err
 	}
 
 	// This check comes before any version is requested, so that a rollback that cannot work changes nothing.
 	checkReadable := func() error { return history.CheckReadable(ctx, a.program.Described(decides), features.vault) }
 	if err := retryStep(ctx, env, checkReadable); err != nil {
-		return verdict, err
+		return "", err
 	}
 
-	if verdict, err = a.checkVersionsInMigrate(ctx, env, features); err != nil {
-		return verdict, err
+	if report, err = a.checkVersionsInMigrate(ctx, env, features); err != nil {
+		return "", err
 	}
 
 	groups, err := retry(ctx, env, func() (*consumerserver.Groups, error) {
 		return consumerserver.Open(ctx, env, a.consumersConfig(verified, features))
 	})
 	if err != nil {
-		return verdict, err
+		return "", err
 	}
 
 	if err := groups.Build(ctx); err != nil {
-		return verdict, err
+		return "", err
 	}
 
-	return verdict, retryStep(ctx, env, checkReadable) // The running release has written further events meanwhile.
+	return report, retryStep(ctx, env, checkReadable) // The running release has written further events meanwhile.
 }
 
 // applyTopology does what `cqrsflow topology apply` does. verifyLog then reports the problems that remain.

@@ -1,12 +1,16 @@
 package app
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
@@ -14,8 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
-// This file decides when a release is compared with the stored data. Package versioncheck does the comparisons, and
-// verdict.go describes their result.
+// This file decides when a release is compared with the stored data. Package versioncheck does the comparisons.
 
 const (
 	// startCheckTime limits the comparison at the start of an executable that `migrate` has not passed.
@@ -114,17 +117,12 @@ func (a *App) checkVersionsAtStart(
 func (a *App) checkBriefly(
 	ctx context.Context, env *process.Env, features *features, r *release, needsDatabase bool,
 ) error {
-	store, err := openStoreForCheck(ctx, env, needsDatabase)
+	checker, err := a.openVersionChecker(ctx, env, features, r, needsDatabase)
 	if err != nil {
 		return err
 	}
-	if store != nil {
-		defer store.Close()
-	}
-
-	checker, err := a.newVersionChecker(ctx, env, features, r, store)
-	if err != nil {
-		return err
+	if checker.Store != nil {
+		defer checker.Store.Close()
 	}
 
 	checker.Limit = startCheckTime
@@ -132,7 +130,7 @@ func (a *App) checkBriefly(
 		checker.Projections, checker.Indexes = nil, nil
 	}
 
-	var result *consumerserver.VersionCheck
+	var result consumerserver.VersionCheck
 	check := func() (err error) {
 		result, err = checker.Check(ctx)
 		return err
@@ -142,55 +140,64 @@ func (a *App) checkBriefly(
 	} else {
 		waiting, cancel := context.WithTimeout(ctx, startWaitTime)
 		defer cancel()
-		err = store.Exclusively(waiting, check)
+		err = checker.Store.Exclusively(waiting, check)
 	}
 
-	return verdictAtStart(ctx, env.Log, r.executable, result, err)
+	const warning = "`cqrsflow migrate` has not passed this executable, and a start does not compare everything: a " +
+		"forgotten version number may go unnoticed"
+	switch {
+	case ctx.Err() != nil, errors.Is(err, event.ErrConfig):
+		return cmp.Or(ctx.Err(), err)
+	case len(result.Differences) > 0:
+		return result.Refusal(r.executable, nil)
+	case len(result.Stale) > 0:
+		return fmt.Errorf("%w: another release has built a version of %s with the same number, but with other "+
+			"results: run `cqrsflow migrate`, which builds it again", event.ErrConfig, strings.Join(result.Stale, ", "))
+	case err != nil, len(result.Unchecked) > 0:
+		env.Log.Warn(warning, "report", result.String(), "error", err)
+	case result.String() != "":
+		env.Log.Info(warning, "report", result.String())
+	}
+
+	return nil
 }
 
-// checkVersionsInMigrate compares everything, and records that the executable has passed. It compares nothing in a
-// rollback, during which the faulty release is still running.
-func (a *App) checkVersionsInMigrate(ctx context.Context, env *process.Env, features *features) (Verdict, error) {
+// checkVersionsInMigrate compares everything, records that the executable has passed, and returns the report. It
+// compares nothing in a rollback, during which the faulty release is still running.
+func (a *App) checkVersionsInMigrate(ctx context.Context, env *process.Env, features *features) (string, error) {
+	const deployable = "This release can be deployed. Its processes switch readers to its read models."
 	r, err := readRelease(ctx, env)
 	if err != nil || r.isRollback() {
-		return Verdict{IsRollback: true}, err
+		return "Nothing was compared, because this executable has served before.\n" + deployable, err
 	}
 
-	const isRequired = true
-	store, err := openStoreForCheck(ctx, env, isRequired)
+	const needsDatabase = true
+	checker, err := a.openVersionChecker(ctx, env, features, r, needsDatabase)
 	if err != nil {
-		return Verdict{}, err
+		return "", err
 	}
-	defer store.Close()
-
-	checker, err := a.newVersionChecker(ctx, env, features, r, store)
-	if err != nil {
-		return Verdict{}, err
-	}
+	defer checker.Store.Close()
 
 	settings := env.Settings.Migrate
 	checker.Limit = settings.CompareTimeout
 	checker.RequestSnapshots = r.marks.RequestSnapshots
 	checker.IsResumed = r.Pending == r.executable
-	env.Log.Info("comparing this release with the stored data", "limit", checker.Limit)
-	var result *consumerserver.VersionCheck
+	env.Log.Info("comparing this release with the stored data", "limit", checker.Limit.String())
+	var result consumerserver.VersionCheck
 	err = retryStep(ctx, env, func() error {
-		return store.Exclusively(ctx, func() (err error) {
+		return checker.Store.Exclusively(ctx, func() (err error) {
 			result, err = checker.Check(ctx)
 			return err
 		})
 	})
-	if err != nil {
-		return Verdict{}, err
+	verdict, incomplete := deployable, result.Incomplete()
+	if incomplete != nil && settings.AcceptPartial {
+		verdict, incomplete = "The check is partial, as you have accepted. You may deploy this release, at the risk "+
+			"of a forgotten version number.", nil
 	}
 
-	verdict, err := verdictOfMigrate(r.executable, result, settings)
-	if err != nil {
-		return verdict, err
-	}
-
-	if err := retryStep(ctx, env, func() error { return checker.Discard(ctx, result) }); err != nil {
-		return verdict, err
+	if err := cmp.Or(err, errors.Join(result.Refusal(r.executable, settings.Accept), incomplete)); err != nil {
+		return "", err
 	}
 
 	pass := consumerstate.Pass{At: time.Now().UTC(), UncomparedLogs: result.UncomparedLogs}
@@ -198,7 +205,13 @@ func (a *App) checkVersionsInMigrate(ctx context.Context, env *process.Env, feat
 		pass.NewModels = result.NewModels
 	}
 
-	return verdict, retryStep(ctx, env, func() error { return r.marks.MarkPassed(ctx, r.executable, pass) })
+	return result.String() + verdict, retryStep(ctx, env, func() error {
+		if err := checker.Discard(ctx, result); err != nil {
+			return err
+		}
+
+		return r.marks.MarkPassed(ctx, r.executable, pass)
+	})
 }
 
 // openStoreForCheck connects to PostgreSQL without migrating it, so that a refused release changes no read model.
@@ -223,13 +236,19 @@ func openStoreForCheck(ctx context.Context, env *process.Env, isRequired bool) (
 	return store, ctx.Err()
 }
 
-// newVersionChecker returns a checker for the parts whose numbers the application sets. store may be nil.
-func (a *App) newVersionChecker(
-	ctx context.Context, env *process.Env, features *features, r *release, store *consumerserver.Store,
-) (consumerserver.VersionChecker, error) {
+// openVersionChecker returns a checker for the parts whose numbers the application sets. The caller must close its
+// store, which can be nil unless it is needed.
+func (a *App) openVersionChecker(
+	ctx context.Context, env *process.Env, features *features, r *release, needsDatabase bool,
+) (checker consumerserver.VersionChecker, _ error) {
 	state, err := retry(ctx, env, func() (*consumerstate.State, error) { return r.marks.Read(ctx) })
 	if err != nil {
-		return consumerserver.VersionChecker{}, err
+		return checker, err
+	}
+
+	store, err := openStoreForCheck(ctx, env, needsDatabase)
+	if err != nil {
+		return checker, err
 	}
 
 	verifier := consumerserver.Verifier{
@@ -239,24 +258,17 @@ func (a *App) newVersionChecker(
 		Logs:   a.program.Logs,
 		Cipher: features.vault,
 	}
-	checker := verifier.VersionChecker(a.program.Consumers(env.Settings), func(name string) bool {
-		_, isPaused := state.Pauses[name]
-		return isPaused
-	})
+	checker = verifier.VersionChecker(a.program.Consumers(env.Settings), state.Pauses)
 	checker.Kafka, checker.Log = env.Client, env.Log
 	checker.Undeployed = r.Undeployed
-	checker.Logs, checker.Projections = a.ownLogs(), a.program.Projections
+	checker.Projections = a.program.Projections
+	checker.Logs = slices.DeleteFunc(slices.Clone(a.program.Logs), func(log *aggregates.Type) bool {
+		return slices.Contains(a.program.BuiltIn, log.Name)
+	})
 	checker.Lists = slices.DeleteFunc(slices.Clone(a.program.Lists), func(list *listing.List) bool {
 		return slices.Contains(a.program.BuiltIn, list.Type.Log())
 	})
 	return checker, nil
-}
-
-// ownLogs returns the logs that do not belong to a feature.
-func (a *App) ownLogs() []*aggregates.Type {
-	return slices.DeleteFunc(slices.Clone(a.program.Logs), func(log *aggregates.Type) bool {
-		return slices.Contains(a.program.BuiltIn, log.Name)
-	})
 }
 
 // logsWithoutLists returns the names of the application's logs that have an aggregate type without a list.

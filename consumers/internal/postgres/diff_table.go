@@ -130,13 +130,6 @@ func (p tablePair) diff(ctx context.Context, examples int) (TableDiff, error) {
 	return result, err
 }
 
-// merge calls visit for each key of the two tables. All comparisons of tables go through it.
-func (p tablePair) merge(ctx context.Context, visit func(rowPair)) error {
-	p = p.completed()
-	before, after := commonPart(p.oldTable, p.newTable)
-	return mergeRows(ctx, before.in(p.oldTx), after.in(p.newTx), visit)
-}
-
 // completed returns the pair with an empty table in place of a missing one.
 func (p tablePair) completed() tablePair {
 	if p.oldTable == nil {

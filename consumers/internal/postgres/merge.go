@@ -14,19 +14,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
 )
 
-// sortedRows starts a query for the key and the JSON of each row of a table, in the order of the keys.
-type sortedRows func(context.Context) (pgx.Rows, error)
-
-// in returns the rows of the table in a transaction. PostgreSQL sorts them, so their number needs no memory here.
-func (t *table) in(tx pgx.Tx) sortedRows {
+// sortedRows queries the key and the JSON of each row of the table, in the order of the keys. PostgreSQL sorts them, so
+// their number needs no memory here. An error is that of the rows.
+func (t *table) sortedRows(ctx context.Context, tx pgx.Tx) cursor {
 	values := make([]string, len(t.columns))
 	for i, c := range t.columns {
 		values[i] = c.expression + " AS " + quote(c.name)
 	}
 
-	sql := fmt.Sprintf(`SELECT (%s) COLLATE "C", row_to_json(t.*)::text COLLATE "C"
-		FROM (SELECT %s FROM %s source) t ORDER BY 1, 2`, keyExpression(t.key), strings.Join(values, ", "), t.from)
-	return func(ctx context.Context) (pgx.Rows, error) { return tx.Query(ctx, sql) }
+	rows, _ := tx.Query(ctx, fmt.Sprintf(`SELECT (%s) COLLATE "C", row_to_json(t.*)::text COLLATE "C"
+		FROM (SELECT %s FROM %s source) t ORDER BY 1, 2`, keyExpression(t.key), strings.Join(values, ", "), t.from))
+	return cursor{rows: rows}
 }
 
 // keyExpression returns the SQL expression for the key of a row with the alias "t". key contains the columns of the
@@ -52,21 +50,16 @@ func keyExpression(key []string) string {
 // rowPair contains the rows that have the same key in two tables, as JSON. A row is "" if its table lacks the key.
 type rowPair struct{ key, before, after string }
 
-// mergeRows calls visit for each key of two tables, which must be read on different connections. Both are sorted by
-// key, so it always advances the cursor with the lower key.
-func mergeRows(ctx context.Context, beforeRows, afterRows sortedRows, visit func(rowPair)) (err error) {
-	var before, after cursor
-	if before.rows, err = beforeRows(ctx); err != nil {
-		return err
-	}
+// merge calls visit for each key of two tables, which must be read on different connections. Both are sorted by key, so
+// it always advances the cursor with the lower key. All comparisons of tables go through it.
+func (p tablePair) merge(ctx context.Context, visit func(rowPair)) error {
+	p = p.completed()
+	oldTable, newTable := commonPart(p.oldTable, p.newTable)
+	before, after := oldTable.sortedRows(ctx, p.oldTx), newTable.sortedRows(ctx, p.newTx)
 	defer before.rows.Close()
-
-	if after.rows, err = afterRows(ctx); err != nil {
-		return err
-	}
 	defer after.rows.Close()
 
-	err = errors.Join(before.next(), after.next())
+	err := errors.Join(before.next(), after.next())
 	for err == nil && (before.hasRow || after.hasRow) {
 		switch {
 		case !after.hasRow || (before.hasRow && before.key < after.key):

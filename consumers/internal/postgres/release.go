@@ -35,8 +35,9 @@ type ReleaseDiff struct {
 	Columns []string
 	// Volatile are the columns that were left out, because their values do not follow from the log.
 	Volatile []string
-	// Leaks are the columns that still have personal data after an erasure.
-	Leaks []string
+	// Leaks are the columns that still have personal data after an erasure. UntestedErasures are the event types for
+	// which that is unknown, because the projection fails at invented values.
+	Leaks, UntestedErasures []string
 	// MissingEvents is the number of the stored version's dead letters and dropped events, which were skipped.
 	// NewDeadLetters is the number of events at which only this release fails.
 	MissingEvents, NewDeadLetters int64
@@ -44,6 +45,10 @@ type ReleaseDiff struct {
 	IsPersonal bool
 	// NewMigrations is true if the release has migration files that the stored version has not run.
 	NewMigrations bool
+
+	// at is the position of the comparison. digests describe the replay's tables, by name, if any columns differ.
+	at      storedPosition
+	digests map[string]tableDigest
 }
 
 // CompareRelease compares a stored version of a custom projection with the rows that this release computes from the
@@ -77,12 +82,20 @@ func (s *Store) CompareRelease(
 		return nil, err
 	}
 
-	first, err := c.firstPass(ctx, start)
-	if err != nil || len(first.diff.Columns) == 0 {
-		return first.diff, err
+	first := &trialModel{erasures: &erasureTest{}}
+	diff, err := c.pass(ctx, first, start, nil)
+	if err == nil && len(diff.Columns) > 0 {
+		if err = backoff.Sleep(ctx, ClockPause); err == nil {
+			diff, err = c.pass(ctx, &trialModel{inventsErased: true}, diff.at, diff)
+		}
+	}
+	if err != nil {
+		return nil, err
 	}
 
-	return c.secondPass(ctx, first)
+	diff.Leaks = slices.Compact(slices.Sorted(slices.Values(first.erasures.leaks)))
+	diff.UntestedErasures = first.erasures.failed
+	return diff, nil
 }
 
 // releaseComparison is the state of CompareRelease.
@@ -98,14 +111,6 @@ type releaseComparison struct {
 type storedPosition struct {
 	*Snapshot
 	missing missingEvents
-}
-
-// pass is the result of the first replay.
-type pass struct {
-	diff *ReleaseDiff
-	at   storedPosition
-	// digests describe the tables of the replay, by name. They are set only if columns differ.
-	digests map[string]tableDigest
 }
 
 func (c *releaseComparison) snapshot(ctx context.Context) (storedPosition, error) {
@@ -128,89 +133,55 @@ func (c *releaseComparison) snapshot(ctx context.Context) (storedPosition, error
 	return storedPosition{snapshot, missing}, c.wrapError("read the dead letters", err)
 }
 
-func (c *releaseComparison) firstPass(ctx context.Context, start storedPosition) (result pass, err error) {
-	t, err := c.beginTrial(ctx, c.projection, c.base)
-	if err != nil {
-		return result, err
-	}
-	defer t.close(ctx)
-
-	t.model.erasures = &erasureTest{}
-	if err := t.fill(ctx, start, c.progress); err != nil {
-		return result, err
-	}
-
-	if result.diff, result.at, err = c.compare(ctx, t, nil); err != nil {
-		return result, err
-	}
-
-	result.diff.Leaks = t.model.erasures.leakingColumns()
-	if len(result.diff.Columns) > 0 {
-		result.digests, err = t.digests(ctx)
-	}
-
-	return result, err
-}
-
-func (c *releaseComparison) secondPass(ctx context.Context, first pass) (*ReleaseDiff, error) {
-	if err := backoff.Sleep(ctx, ClockPause); err != nil {
-		return nil, err
-	}
-
-	t, err := c.beginTrial(ctx, c.projection, c.base)
+// pass fills a trial up to a position, and compares it with the stored version. earlier is nil, or the result of a pass
+// that has ended at that position.
+func (c *releaseComparison) pass(
+	ctx context.Context, model *trialModel, position storedPosition, earlier *ReleaseDiff,
+) (*ReleaseDiff, error) {
+	t, err := c.beginTrial(ctx, model, c.projection, c.base)
 	if err != nil {
 		return nil, err
 	}
 	defer t.close(ctx)
 
-	t.model.inventsErased = true
-	if err := t.fill(ctx, first.at, c.progress); err != nil {
+	if err := t.fill(ctx, position, c.progress); err != nil {
 		return nil, err
+	}
+
+	if earlier == nil {
+		return c.compare(ctx, t, nil)
 	}
 
 	digests, err := t.digests(ctx)
-	if err != nil {
-		return nil, err
-	}
-
 	var unrepeatable []string
 	for name, digest := range digests {
-		// With other rows, all columns differ, and leaving them out would hide everything.
-		if digest.rows == first.digests[name].rows {
-			unrepeatable = append(unrepeatable, digest.differingColumns(first.digests[name])...)
+		if digest.rows == earlier.digests[name].rows { // With other rows, all columns differ, and would be left out.
+			unrepeatable = append(unrepeatable, digest.differingColumns(earlier.digests[name])...)
 		}
 	}
 
-	hasDiffered := func(column string) bool { return slices.Contains(first.diff.Columns, column) }
-	if !slices.ContainsFunc(unrepeatable, hasDiffered) {
-		return first.diff, nil
+	hasDiffered := func(column string) bool { return slices.Contains(earlier.Columns, column) }
+	if err != nil || !slices.ContainsFunc(unrepeatable, hasDiffered) {
+		return earlier, err
 	}
 
-	diff, _, err := c.compare(ctx, t, unrepeatable)
-	if err != nil {
-		return nil, err
-	}
-
-	diff.Leaks = first.diff.Leaks
-	return diff, nil
+	return c.compare(ctx, t, unrepeatable)
 }
 
 // compare brings a trial to a new snapshot of the stored version, and compares them without the unrepeatable columns.
-func (c *releaseComparison) compare(
-	ctx context.Context, t *trial, unrepeatable []string,
-) (*ReleaseDiff, storedPosition, error) {
+func (c *releaseComparison) compare(ctx context.Context, t *trial, unrepeatable []string) (*ReleaseDiff, error) {
 	stored, err := c.snapshot(ctx)
 	if err != nil {
-		return nil, stored, err
+		return nil, err
 	}
 	defer stored.Close(ctx)
 
 	if err := t.fill(ctx, stored, nil); err != nil {
-		return nil, stored, err
+		return nil, err
 	}
 
-	// The stored rows can have personal data even if this release reads none.
-	diff := &ReleaseDiff{MissingEvents: int64(len(stored.missing)), IsPersonal: readsPersonalData(c.base, stored.Ends)}
+	diff := &ReleaseDiff{at: stored, MissingEvents: int64(len(stored.missing))}
+	diff.IsPersonal = readsPersonalData(c.base, stored.Ends)
 	err = t.pairs(ctx, stored.Snapshot, func(pair tablePair) error {
 		volatile, err := pair.prepareForRelease(ctx, unrepeatable)
 		if err != nil {
@@ -220,11 +191,14 @@ func (c *releaseComparison) compare(
 		diff.Volatile = append(diff.Volatile, volatile...)
 		return diff.addTable(ctx, pair, c.examples)
 	})
+	if err == nil && len(diff.Columns) > 0 {
+		diff.digests, err = t.digests(ctx)
+	}
 	if err != nil {
-		return nil, stored, err
+		return nil, err
 	}
 
-	return diff, stored, c.describeCauses(ctx, stored.Tx, t, diff)
+	return diff, c.describeCauses(ctx, stored.Tx, t, diff)
 }
 
 // describeCauses sets the fields of a diff that can explain its differences.

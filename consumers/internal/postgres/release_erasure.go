@@ -2,13 +2,14 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -16,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 	"github.com/cqrsflow/cqrsflow/internal/model/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // No comparison reveals a broken handler for erasures, because a replay never sees erased data. So for each event type
@@ -25,27 +25,26 @@ import (
 // standInMark begins each invented text.
 const standInMark = "StandIn7f3a9c"
 
-// maxErasureAttempts limits the batches that are tried for an event type, because a projection can fail at a stand-in.
-const maxErasureAttempts = 3
-
 // erasureTest finds the columns that keep personal data after an erasure. It is safe for concurrent use.
 type erasureTest struct {
 	mu sync.Mutex
-	// attempts counts the attempts for each event type. A success counts as all of them.
-	attempts map[string]int
-	leaks    []string
-}
-
-func (t *erasureTest) leakingColumns() []string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.Compact(slices.Sorted(slices.Values(t.leaks)))
+	// tried has the event types that have been tested, and failed those whose batch the projection has rejected.
+	tried, failed []string
+	leaks         []string
 }
 
 // try tests a batch if it has a new event type with personal fields. It changes no table.
 func (t *erasureTest) try(ctx context.Context, tx pgx.Tx, model readmodel.ReadModel, batch readmodel.Batch) error {
-	types := t.beginAttempt(batch.Events)
-	if len(types) == 0 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	known := len(t.tried)
+	for i, e := range batch.Events {
+		if !slices.Contains(t.tried, e.Type) && hasPersonalFields(&batch.Events[i]) {
+			t.tried = append(t.tried, e.Type)
+		}
+	}
+
+	if len(t.tried) == known {
 		return nil
 	}
 
@@ -56,43 +55,14 @@ func (t *erasureTest) try(ctx context.Context, tx pgx.Tx, model readmodel.ReadMo
 
 	batch.Events = withStandIns(batch.Events, hasPersonalFields)
 	batch.Events = append(batch.Events, erasuresOf(batch.Events)...)
-	// A failure keeps no data, because an erasure that is a dead letter does not complete.
 	if usercode.Catch(func() error { return model.Apply(ctx, savepoint, &batch) }) != nil {
+		t.failed = append(t.failed, t.tried[known:]...)
 		return savepoint.Rollback(ctx)
 	}
 
 	leaks, err := findStandIns(ctx, savepoint, model)
-	if err != nil {
-		return err
-	}
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	t.leaks = append(t.leaks, leaks...)
-	for _, name := range types {
-		t.attempts[name] = maxErasureAttempts
-	}
-
-	return savepoint.Rollback(ctx)
-}
-
-// beginAttempt returns the types of the events that still need a test.
-func (t *erasureTest) beginAttempt(events []event.Recorded) (types []string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.attempts == nil {
-		t.attempts = map[string]int{}
-	}
-
-	for i := range events {
-		name := events[i].Type
-		if t.attempts[name] < maxErasureAttempts && !slices.Contains(types, name) && hasPersonalFields(&events[i]) {
-			t.attempts[name]++
-			types = append(types, name)
-		}
-	}
-
-	return types
+	return errors.Join(err, savepoint.Rollback(ctx))
 }
 
 func hasPersonalFields(e *event.Recorded) bool {
@@ -129,36 +99,22 @@ func findStandIns(ctx context.Context, tx pgx.Tx, model readmodel.ReadModel) (fo
 	return found, nil
 }
 
-// erasuresOf returns the events that erase each subject of the events, and then all subjects of their streams.
+// erasuresOf returns the events that erase the personal data of some events.
 func erasuresOf(events []event.Recorded) (erasures []event.Recorded) {
-	subjects := map[event.Address]map[string]bool{}
-	last := map[event.Address]*event.Recorded{}
-	for i := range events {
-		e := &events[i]
+	bodies := map[event.Address][]proto.Message{}
+	last := map[event.Address]event.Recorded{}
+	for _, e := range events {
 		last[e.Address()] = e
-		if !hasPersonalFields(e) {
-			continue
+		if hasPersonalFields(&e) {
+			bodies[e.Address()] = append(bodies[e.Address()], e.Body.(proto.Message))
 		}
-
-		if subjects[e.Address()] == nil {
-			subjects[e.Address()] = map[string]bool{}
-		}
-
-		personal.Each(e.Body.(proto.Message), func(parent protoreflect.Message, mark personal.Mark) {
-			subjects[e.Address()][mark.SubjectIn(parent)] = true
-		})
 	}
 
-	for address, names := range subjects {
-		var bodies []*cqrsflowv1.Forgotten
-		for _, subject := range slices.Sorted(maps.Keys(names)) {
-			bodies = append(bodies, personal.ForStream(&cqrsflowv1.Forgotten{Subject: subject}, address.Stream))
-		}
-
-		for i, body := range append(bodies, &cqrsflowv1.Forgotten{AllSubjects: true}) {
-			erasure := *last[address]
+	for address, messages := range bodies {
+		erasure := last[address]
+		for _, body := range personal.ErasuresOf(address.Stream, messages...) {
 			erasure.Type, erasure.Body = personal.ForgottenType, body
-			erasure.Version += event.Version(i + 1)
+			erasure.Version++
 			erasure.Data, _ = proto.Marshal(body) // The subjects were valid texts in other messages.
 			erasures = append(erasures, erasure)
 		}
@@ -221,32 +177,8 @@ func invent(message protoreflect.Message, field protoreflect.FieldDescriptor, un
 		for i := range field.Message().Fields().Len() {
 			invent(nested, field.Message().Fields().Get(i), unique, depth-1)
 		}
-	case !message.Has(field):
-		message.Set(field, notZero(field))
-	}
-}
-
-// notZero returns a value for a field that is neither a text nor a message.
-func notZero(field protoreflect.FieldDescriptor) protoreflect.Value {
-	switch field.Default().Interface().(type) {
-	case bool:
-		return protoreflect.ValueOfBool(true)
-	case int32:
-		return protoreflect.ValueOfInt32(1)
-	case int64:
-		return protoreflect.ValueOfInt64(1)
-	case uint32:
-		return protoreflect.ValueOfUint32(1)
-	case uint64:
-		return protoreflect.ValueOfUint64(1)
-	case float32:
-		return protoreflect.ValueOfFloat32(1)
-	case float64:
-		return protoreflect.ValueOfFloat64(1)
-	case protoreflect.EnumNumber:
-		values := field.Enum().Values()
-		return protoreflect.ValueOfEnum(values.Get(values.Len() - 1).Number())
-	default:
-		return protoreflect.ValueOfBytes([]byte(standInMark))
+	case !message.Has(field): // A number of the value 1, or true, has this encoding.
+		encoded := protowire.AppendVarint(protowire.AppendTag(nil, field.Number(), protowire.VarintType), 1)
+		_ = proto.UnmarshalOptions{Merge: true, DiscardUnknown: true}.Unmarshal(encoded, message.Interface())
 	}
 }

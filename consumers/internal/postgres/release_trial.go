@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/consumers/internal/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
@@ -34,10 +35,13 @@ func (m missingEvents) Has(e *event.Envelope) bool {
 	return isMissing
 }
 
-// MissingEvents returns a function that reports whether a version has dead-lettered or dropped an event.
-func (s *Store) MissingEvents(ctx context.Context, model string, version int) (func(*event.Envelope) bool, error) {
+// Applied returns the checkpoints of a version, and a function that reports whether it lacks an event before them.
+func (s *Store) Applied(
+	ctx context.Context, model string, version int,
+) ([]rebuild.Checkpoint, func(*event.Envelope) bool, error) {
+	checkpoints, checkpointsErr := s.checkpointsOf(ctx, s.pool, model, version)
 	missing, err := s.readMissingEvents(ctx, s.pool, model, version)
-	return missing.Has, s.wrapError("read the dead letters of "+model, err)
+	return checkpoints, missing.Has, s.wrapError("read the progress of "+model, errors.Join(checkpointsErr, err))
 }
 
 func (s catalog) readMissingEvents(ctx context.Context, q querier, model string, version int) (missingEvents, error) {
@@ -62,9 +66,9 @@ type trial struct {
 }
 
 func (v *Versions) beginTrial(
-	ctx context.Context, projection readmodel.Projection, base runner.Config,
+	ctx context.Context, model *trialModel, projection readmodel.Projection, base runner.Config,
 ) (*trial, error) {
-	model := &trialModel{ReadModel: projection.Model, meta: v.store.Meta()}
+	model.ReadModel, model.meta = projection.Model, v.store.Meta()
 	filter := projection.Filter
 	projection.Model = model
 	projection.Filter = func(e *event.Envelope) bool { return !model.missing.Has(e) && (filter == nil || filter(e)) }

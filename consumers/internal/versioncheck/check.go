@@ -3,8 +3,9 @@ package versioncheck
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,9 +25,7 @@ import (
 const (
 	// concurrentTasks limits the memory. More than one are useful, because each waits for a server much of the time.
 	concurrentTasks = 4
-	// progressInterval is the time between two log lines about the progress of a task.
-	progressInterval = 10 * time.Second
-	retryPause       = time.Second
+	retryPause      = time.Second
 	// stopTimeout is how long a task may take to end after the time limit, because user code can hang.
 	stopTimeout = 15 * time.Second
 )
@@ -70,40 +69,41 @@ type DocumentSource func(
 	ctx context.Context, db pg.DB, version int, events readmodel.EventBatches, visit func(readmodel.Document) error,
 ) error
 
-// Check compares the program with the stored data. It fails only if ctx ends, or if the definition of a read model
-// conflicts with its active version. That error wraps event.ErrConfig.
-func (c Checker) Check(ctx context.Context) (*Result, error) {
+// Check compares the program with the stored data. It fails if ctx ends, if the versions cannot be read, or if the
+// definition of a read model conflicts with its active version. The last error wraps event.ErrConfig.
+func (c Checker) Check(ctx context.Context) (Result, error) {
 	r := &run{Checker: c, deadline: time.Now().Add(c.Limit)}
-	r.mu.result = &Result{}
-	if err := r.checkDefinitions(ctx); err != nil {
-		return nil, err
+	result, err := c.checkDefinitions(ctx)
+	if err != nil {
+		return result, err
 	}
 
+	r.stale = result.Stale
+	tasks := r.tasks()
+	results := make([]Result, len(tasks))
 	var running errgroup.Group
 	running.SetLimit(concurrentTasks)
-	for _, t := range r.tasks() {
+	for i, t := range tasks {
 		running.Go(func() error {
-			r.runTask(ctx, t)
+			results[i] = r.runTask(ctx, t)
 			return ctx.Err()
 		})
 	}
 
-	err := running.Wait()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.mu.result.sort()
-	return r.mu.result, err
+	err = running.Wait()
+	for _, found := range results {
+		result.add(found)
+	}
+
+	return result, err
 }
 
 // run is one check. Its methods can be called concurrently.
 type run struct {
 	Checker
 	deadline time.Time
-
-	mu struct {
-		sync.Mutex
-		result *Result
-	}
+	// stale names the read models that are discarded without a comparison.
+	stale []string
 }
 
 // task compares one kind of stored data, such as the rows of a list.
@@ -115,13 +115,8 @@ type task struct {
 
 // tasks returns the tasks of the check. The states come first, because commands are decided on them.
 func (r *run) tasks() (all []task) {
-	add := func(what, unit string, compare func(context.Context, *findings) error) {
-		all = append(all, task{what, unit, compare})
-	}
 	for _, log := range r.Logs {
-		add("the snapshots of "+log.Name, "snapshots", func(ctx context.Context, f *findings) error {
-			return r.compareSnapshots(ctx, f, log)
-		})
+		all = append(all, newTask("the snapshots of "+log.Name, "snapshots", r.compareSnapshots, log))
 	}
 
 	if r.Store == nil {
@@ -129,68 +124,50 @@ func (r *run) tasks() (all []task) {
 	}
 
 	for _, list := range r.Lists {
-		add("the list "+list.Name(), "rows", func(ctx context.Context, f *findings) error {
-			return r.compareList(ctx, f, list)
-		})
-		add("the states in the former version of the list "+list.Name(), "rows",
-			func(ctx context.Context, f *findings) error { return r.compareFormerList(ctx, f, list) })
+		all = append(all, newTask("the list "+list.Name(), "rows", r.compareList, list))
 	}
 
 	for _, projection := range r.Projections {
-		add("the projection "+projection.Model.Name(), "rows", func(ctx context.Context, f *findings) error {
-			return r.compareProjection(ctx, f, projection)
-		})
+		all = append(all, newTask("the projection "+projection.Model.Name(), "rows", r.compareProjection, projection))
 	}
 
 	for _, index := range r.Indexes {
-		add("the index "+index.Model.Name(), "documents", func(ctx context.Context, f *findings) error {
-			return r.compareIndex(ctx, f, index)
-		})
+		all = append(all, newTask("the index "+index.Model.Name(), "documents", r.compareIndex, index))
 	}
 
 	return all
 }
 
-// runTask adds the findings of a task to the result. It begins the task again after an outage of a server.
-func (r *run) runTask(ctx context.Context, t task) {
-	limited, cancel := context.WithDeadline(ctx, r.deadline)
-	defer cancel()
-	for lastWait := ""; ; {
-		f := newFindings(t, r.Log)
-		timeout := max(0, time.Until(r.deadline)) + stopTimeout
-		_, err := usercode.Call(ctx, timeout, func(context.Context) (struct{}, error) {
-			return struct{}{}, t.compare(limited, f)
-		})
-		err = usercode.RedactError(err)
-		if err != nil && limited.Err() == nil && isTemporary(err) {
-			if err.Error() != lastWait {
-				r.Log.Warn("waiting", "what", t.what, "error", err)
-			}
-
-			lastWait = err.Error()
-			if backoff.Sleep(limited, retryPause) == nil {
-				continue
-			}
-		}
-
-		if err != nil && limited.Err() != nil {
-			err = timeLimitError(lastWait)
-		}
-
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		f.addTo(r.mu.result, err)
-		return
-	}
+func newTask[T any](what, unit string, compare func(context.Context, *findings, T) error, subject T) task {
+	return task{what, unit, func(ctx context.Context, f *findings) error { return compare(ctx, f, subject) }}
 }
 
-// timeLimitError returns the reason why a task is unfinished. outage is the last error of a server, or empty.
-func timeLimitError(outage string) error {
-	if outage != "" {
-		return errors.New("the time limit has ended after an outage: " + outage)
-	}
+// runTask runs a task until the deadline. It begins again after an outage of a server.
+func (r *run) runTask(ctx context.Context, t task) Result {
+	limited, cancel := context.WithDeadline(ctx, r.deadline)
+	defer cancel()
+	for outage := ""; ; {
+		f := newFindings(t, r.Log)
+		_, err := usercode.Call(ctx, max(0, time.Until(r.deadline))+stopTimeout, func(context.Context) (bool, error) {
+			return true, t.compare(limited, f)
+		})
+		if _, hangs := errors.AsType[*usercode.HangError](err); hangs || ctx.Err() != nil {
+			return newFindings(t, r.Log).finish(err) // The task may still be using f.
+		}
 
-	return errors.New("the time limit has ended")
+		err = usercode.RedactError(err)
+		switch {
+		case err != nil && limited.Err() != nil:
+			return f.finish(fmt.Errorf("the time limit of %s has ended%s", r.Limit, outage))
+		case err == nil || !isTemporary(err):
+			return f.finish(err)
+		case !strings.HasSuffix(outage, err.Error()):
+			outage = " after an outage: " + err.Error()
+			r.Log.Warn("waiting", "what", t.what, "error", err)
+		}
+
+		_ = backoff.Sleep(limited, retryPause) // The next attempt notices the end.
+	}
 }
 
 // isTemporary reports whether an error can end without an operator. A table is missing if its version has just been

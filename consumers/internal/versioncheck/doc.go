@@ -12,7 +12,7 @@
 //
 //   - Each stored value is compared, or the [Result] says that it is not. Result.LeftOut has what no comparison can
 //     decide, and Result.Unchecked what a repeated check could still compare.
-//   - A difference counts only if the program gets the same result again (fields.go), so a clock refuses no release.
+//   - A difference counts only if the program gets the same result again (findings.go), so a clock refuses no release.
 //   - Only data that is in use can refuse a release. A version that readers do not see, and a read model that only a
 //     cancelled release has filled, are discarded instead (versions.go).
 //   - Check changes no stored data. A replay has a temporary version, which is dropped afterwards.

@@ -1,11 +1,13 @@
 package versioncheck
 
 import (
+	"bytes"
 	"encoding/json/jsontext"
-	"encoding/json/v2"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/lists"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
@@ -19,20 +21,15 @@ type document map[string]string
 
 // parseDocument converts a JSON object. No text and null are empty documents.
 func parseDocument(text []byte) (document, error) {
-	var fields map[string]jsontext.Value
-	if len(text) > 0 {
-		if err := json.Unmarshal(text, &fields); err != nil {
-			return nil, err
-		}
+	canonical := jsontext.Value(bytes.Clone(text))
+	if err := canonical.Canonicalize(); err != nil && len(text) > 0 {
+		return nil, err
 	}
 
-	doc := make(document, len(fields))
-	for name, value := range fields {
-		if err := value.Canonicalize(); err != nil {
-			return nil, err
-		}
-		if string(value) != "null" {
-			doc[name] = string(value)
+	doc := document{}
+	for name, value := range gjson.ParseBytes(canonical).ForEach {
+		if value.Type != gjson.Null {
+			doc[name.Str] = value.Raw
 		}
 	}
 
@@ -57,14 +54,14 @@ func (d document) differences(other document) (names []string) {
 	return names
 }
 
-// describeField returns the name of a field for a message. The fields that this package adds have spaces in their
-// names, and describe themselves.
-func describeField(name string) string {
-	if strings.Contains(name, " ") {
-		return name
+// storedStateDocument returns the document of an encoded state.
+func storedStateDocument(typ *aggregates.Type, encoded []byte) (document, error) {
+	state, err := typ.Codec.DecodeState(encoded)
+	if err != nil {
+		return nil, err
 	}
 
-	return "the field " + name
+	return stateDocument(typ, state)
 }
 
 // stateDocument returns the document of a state.
@@ -104,10 +101,10 @@ func rowDocument(view []byte, members aggregates.Members) (document, error) {
 		return nil, err
 	}
 
-	doc["the visibility"] = strconv.FormatBool(view != nil)
+	doc["(visible)"] = strconv.FormatBool(view != nil)
 	for relation, users := range members {
 		if len(users) > 0 {
-			doc["the relation "+relation] = strings.Join(users, " ")
+			doc["(relation "+relation+")"] = strings.Join(users, " ")
 		}
 	}
 

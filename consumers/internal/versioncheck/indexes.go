@@ -28,49 +28,32 @@ func (r *run) compareIndex(ctx context.Context, f *findings, index Index) error 
 	own := index.Model.(readmodel.SearchIndex).OwnSchemaVersion() / readmodel.IndexVersionUnit
 	n := number{"index", index.Model.Name(), "Version", own}
 	events := func(visit func([]event.Recorded) error) error { return r.indexedEvents(ctx, f, index, version, visit) }
-	var done int64
 	err = index.Documents(ctx, r.Store.Pool(), version, events, func(doc readmodel.Document) error {
-		f.countCompared()
-		if done++; index.Raw { // An index of events counts offsets instead.
-			f.setProgress(done, 0)
+		f.compared++
+		f.showProgress(f.compared, 0)
+		if text, err := usercode.CatchResult(doc.Compute); err == nil && bytes.Equal(text, doc.Stored) {
+			return nil
 		}
 
-		return f.compareDocument(ctx, n, doc)
-	})
-	if index.IsPaused && errors.Is(err, event.ErrUnavailable) { // The operator knows of the outage, so do not wait.
-		return errors.New("it is paused, and " + err.Error())
-	}
+		stored, err := parseDocument(doc.Stored)
+		if err != nil {
+			return err
+		}
 
-	return err
-}
-
-func (f *findings) compareDocument(ctx context.Context, n number, doc readmodel.Document) error {
-	text, err := usercode.CatchResult(doc.Compute)
-	if err != nil {
-		f.refuse(n, doc.ID+": "+usercode.RedactError(err).Error()+"; correct that first")
-		return nil
-	}
-	if bytes.Equal(text, doc.Stored) {
-		return nil
-	}
-
-	stored, storedErr := parseDocument(doc.Stored)
-	computed, err := parseDocument(text)
-	if err := errors.Join(storedErr, err); err != nil {
-		return err
-	}
-
-	_, err = f.examine(ctx, candidate{
-		number: n, name: doc.ID, hidesValues: doc.IsPersonal, stored: stored, computed: computed,
-		recompute: func() (document, error) {
-			text, err := usercode.CatchResult(doc.Compute)
+		_, err = f.examine(ctx, candidate{n, doc.ID, doc.IsPersonal, stored, func() (document, error) {
+			text, err := doc.Compute()
 			if err != nil {
 				return nil, err
 			}
 
 			return parseDocument(text)
-		},
+		}})
+		return err
 	})
+	if index.IsPaused && errors.Is(err, event.ErrUnavailable) { // The operator knows of the outage, so do not wait.
+		return errors.New("it is paused, and " + err.Error())
+	}
+
 	return err
 }
 
@@ -83,25 +66,9 @@ func (r *run) indexedEvents(
 		return err
 	}
 
-	manager, err := r.Store.Versions(index.Model)
+	checkpoints, isMissing, err := r.Store.Applied(ctx, cfg.Name, version)
 	if err != nil {
 		return err
-	}
-
-	// The dead letters are read later, so that they include all before the checkpoints.
-	checkpoints, err := manager.Checkpoints(ctx, version)
-	if err != nil {
-		return err
-	}
-
-	isMissing, err := r.Store.MissingEvents(ctx, cfg.Name, version)
-	if err != nil {
-		return err
-	}
-
-	var done, total int64
-	for _, checkpoint := range checkpoints {
-		total += checkpoint.Next
 	}
 
 	var batch []event.Recorded
@@ -113,7 +80,7 @@ func (r *run) indexedEvents(
 				return nil
 			}
 			if isMissing(e) {
-				f.leaveOut("their events are dead letters, or were dropped")
+				f.leftOut["their events are dead letters, or were dropped"]++
 				return nil
 			}
 
@@ -123,7 +90,6 @@ func (r *run) indexedEvents(
 				return err
 			}
 
-			f.setProgress(done+e.Offset, total)
 			full := batch
 			batch = nil
 			return visit(full)
@@ -131,8 +97,6 @@ func (r *run) indexedEvents(
 		if err != nil {
 			return err
 		}
-
-		done += end.Next
 	}
 
 	return visit(batch)

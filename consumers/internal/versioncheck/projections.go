@@ -7,10 +7,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
-	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
 
 // compareProjection compares the version of a custom projection that the program would keep.
@@ -21,7 +18,7 @@ func (r *run) compareProjection(ctx context.Context, f *findings, projection rea
 		return err
 	}
 
-	diff, err := r.Store.CompareRelease(ctx, projection, r.Runner, version, maxExamples, f.setProgress)
+	diff, err := r.Store.CompareRelease(ctx, projection, r.Runner, version, maxExamples, f.showProgress)
 	if err != nil {
 		return err
 	}
@@ -41,46 +38,23 @@ func (r *run) compareProjection(ctx context.Context, f *findings, projection rea
 	if diff.MissingEvents > 0 {
 		f.note(fmt.Sprintf("the effects of %d events", diff.MissingEvents), "they are dead letters, or were dropped")
 	}
+	if len(diff.UntestedErasures) > 0 {
+		f.note("the erasure of "+strings.Join(diff.UntestedErasures, ", "), "it fails at invented personal data")
+	}
 	if diff.NewMigrations {
 		f.note("what the new migration files do to existing rows", "they run after the comparison")
 	}
 
-	f.update(func() {
-		f.compared = diff.Rows
-		f.differences = differencesOf(projection, diff)
-	})
+	f.compared, f.Differences = diff.Rows, differencesOf(projection, diff)
 	return nil
 }
 
-// typesIn returns the members of a boundary, or else the aggregate type itself.
-func typesIn(log *aggregates.Type) []*aggregates.Type {
-	if len(log.Members) > 0 {
-		return log.Members
-	}
-
-	return []*aggregates.Type{log}
-}
-
-// isStream reports whether the history has a stream with an ID, such as "o-1" or "acme/o-1". Unlike other keys of rows,
-// such an ID is never personal data.
+// isStream reports whether the key of a row is the ID of a stream, such as "o-1" or "acme/o-1". Unlike other keys, such
+// an ID is never personal data.
 func (r *run) isStream(ctx context.Context, key string) (isFound bool) {
-	tenant, id, hasTenant := strings.Cut(key, "/")
-	if !hasTenant {
-		tenant, id = "", key
-	}
-
-	var prefixes []readstore.StreamPrefix
-	for _, log := range r.Logs {
-		for _, typ := range typesIn(log) {
-			prefixes = append(prefixes, readstore.StreamPrefix{Address: typ.At(tenant, event.StreamID(id)), Version: 1})
-		}
-	}
-
-	_ = readstore.VisitPrefixes(ctx, r.Store.Pool(), prefixes, func(*event.Envelope) error { // An error hides the key.
-		isFound = true
-		return nil
-	})
-	return isFound
+	const sql = `SELECT EXISTS (SELECT FROM {views}.all_history_events_with_deleted
+		WHERE stream = split_part($1, '/', -1) AND $1 = concat(nullif(tenant, '') || '/', stream))`
+	return r.Store.Pool().QueryRow(ctx, sql, key).Scan(&isFound) == nil && isFound
 }
 
 func differencesOf(projection readmodel.Projection, diff *postgres.ReleaseDiff) (all []Difference) {
@@ -131,6 +105,5 @@ func differencesOf(projection readmodel.Projection, diff *postgres.ReleaseDiff) 
 	}
 
 	n := number{"projection", model.Name(), "SchemaVersion", model.SchemaVersion()}
-	where := strings.Join(slices.Concat(diff.Columns, places), ", ")
-	return append(all, Difference{Name: n.name, Summary: n.refusal(where), Details: details})
+	return append(all, n.difference(strings.Join(slices.Concat(diff.Columns, places), ", "), details))
 }

@@ -2,8 +2,6 @@ package versioncheck
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -20,12 +18,15 @@ import (
 
 // compareSnapshots compares the latest snapshot of each stream in a log, if it has the program's decider.Version.
 func (r *run) compareSnapshots(ctx context.Context, f *findings, log *aggregates.Type) error {
-	if err := r.completeSnapshots(ctx, f, log); err != nil {
-		return err
+	topics := topology.TopicsOf(r.Runner.Prefix, log.Name)
+	if r.RequestSnapshots != nil && !r.hasListedStates(ctx, log) {
+		if isCovered, _ := r.awaitRound(ctx, topics); !isCovered {
+			f.UncomparedLogs = []string{log.Name}
+			f.note("the latest states", "no running process has written them; this release computes them again")
+		}
 	}
 
-	topic := topology.TopicsOf(r.Runner.Prefix, log.Name).Snapshots
-	ends, err := r.endsOf(ctx, topic)
+	spans, err := r.spansOf(ctx, topics.Snapshots)
 	if err != nil {
 		return err
 	}
@@ -33,10 +34,9 @@ func (r *run) compareSnapshots(ctx context.Context, f *findings, log *aggregates
 	// Compaction leaves earlier snapshots for a while, so a first pass finds the offset of each stream's latest one.
 	var latest spill.Map[string]
 	defer latest.Close()
-	var done, total int64
-	err = r.readSnapshots(ctx, topic, ends, func(rec *kgo.Record) error {
+	err = r.readSnapshots(ctx, spans, func(rec *kgo.Record) error {
 		if !latest.Has(string(rec.Key)) {
-			total++
+			f.total++
 		}
 
 		latest.Set(string(rec.Key), spill.Value{rec.Offset})
@@ -47,33 +47,30 @@ func (r *run) compareSnapshots(ctx context.Context, f *findings, log *aggregates
 	}
 
 	comparer := &stateComparer{run: r, findings: f}
-	err = r.readSnapshots(ctx, topic, ends, func(rec *kgo.Record) error {
+	var page group
+	err = r.readSnapshots(ctx, spans, func(rec *kgo.Record) error {
 		if offset, _ := latest.Get(string(rec.Key)); offset[0] != rec.Offset {
 			return latest.Err()
 		}
-
-		done++
-		f.setProgress(done, total)
-		if stream := parseSnapshot(log, rec); stream != nil {
-			return comparer.add(ctx, stream)
+		if stream := parseSnapshot(log, rec); stream == nil || !page.add(stream, pageStreams) {
+			return nil
 		}
 
-		return nil
+		full := page.streams
+		page = group{}
+		return comparer.comparePage(ctx, full, false)
 	})
 	if err != nil {
 		return err
 	}
 
-	return comparer.finish(ctx)
+	return comparer.comparePage(ctx, page.streams, true)
 }
 
-// readSnapshots visits the records of streams in a snapshots topic. Other keys begin with "!", and the processor writes
-// only in transactions.
-func (r *run) readSnapshots(
-	ctx context.Context, topic string, ends map[int32]int64, visit func(*kgo.Record) error,
-) error {
-	for _, partition := range slices.Sorted(maps.Keys(ends)) {
-		span := partitionlog.Span{Topic: topic, Partition: partition, To: ends[partition]}
+// readSnapshots visits the records of streams. Other keys begin with "!", and the processor writes only in
+// transactions.
+func (r *run) readSnapshots(ctx context.Context, spans []partitionlog.Span, visit func(*kgo.Record) error) error {
+	for _, span := range spans {
 		err := partitionlog.Read(ctx, r.Kafka, span, nil, func(rec *kgo.Record) error {
 			if strings.HasPrefix(string(rec.Key), "!") || !rec.Attrs.IsTransactional() {
 				return nil

@@ -76,41 +76,37 @@ func (r *run) versionToCompare(ctx context.Context, f *findings, model readmodel
 		return version.Number, err
 	}
 
-	r.mu.Lock()
-	isStale := slices.Contains(r.mu.result.Stale, model.Name())
-	r.mu.Unlock()
-	if isStale || (r.IsResumed && version.State != operator.VersionRetired) {
+	if slices.Contains(r.stale, model.Name()) || (r.IsResumed && version.State != operator.VersionRetired) {
 		return 0, nil
 	}
 
-	f.update(func() { f.disposable = model.Name() })
+	f.disposable = model.Name()
 	return version.Number, nil
 }
 
 // checkDefinitions finds the changes that need no comparison, such as an edited migration, and the new read models.
-func (r *run) checkDefinitions(ctx context.Context) error {
-	if r.Store == nil {
-		return nil
+func (c Checker) checkDefinitions(ctx context.Context) (result Result, _ error) {
+	if c.Store == nil {
+		return result, nil
 	}
 
-	result := r.mu.result // No task is running yet.
 	var conflicts []error
-	for _, model := range r.models() {
-		versions, err := r.storedVersions(ctx, model)
+	for _, model := range c.models() {
+		versions, err := c.storedVersions(ctx, model)
 		if err != nil {
-			return err
+			return result, err
 		}
-		if len(versions) == 0 || slices.Contains(r.Undeployed, model.Name()) {
+		if len(versions) == 0 || slices.Contains(c.Undeployed, model.Name()) {
 			result.NewModels = append(result.NewModels, model.Name())
 		}
 
-		changes, err := r.Store.CompareModels(ctx, model)
+		changes, err := c.Store.CompareModels(ctx, model)
 		if err != nil {
-			return err
+			return result, err
 		}
 
 		version, exists := continued(versions, model)
-		if exists && len(changes.Conflicts) > 0 && r.isDisposable(model, version) {
+		if exists && len(changes.Conflicts) > 0 && c.isDisposable(model, version) {
 			result.Stale = append(result.Stale, model.Name())
 			continue
 		}
@@ -120,11 +116,11 @@ func (r *run) checkDefinitions(ctx context.Context) error {
 		}
 	}
 
-	return errors.Join(conflicts...)
+	return result, errors.Join(conflicts...)
 }
 
 // Discard removes the versions that differ, but that no reader sees, so that the release builds them again.
-func (c Checker) Discard(ctx context.Context, result *Result) error {
+func (c Checker) Discard(ctx context.Context, result Result) error {
 	for _, model := range c.models() {
 		isStale := func(name string) bool { return slices.Contains(result.Stale, name) }
 		index, isIndex := model.(readmodel.SearchIndex)

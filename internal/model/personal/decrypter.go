@@ -26,6 +26,8 @@ type Decrypter struct {
 
 	// HasErased is set once an event has been passed on with fields that are empty because of an erased or lost key.
 	HasErased bool
+	// IsErased is true while Next has such an event.
+	IsErased bool
 
 	pending      []*event.Envelope
 	pendingBytes int
@@ -60,10 +62,12 @@ func (d *Decrypter) Flush(ctx context.Context) error {
 
 	d.HasErased = d.HasErased || len(erased) > 0
 	for _, e := range events {
+		d.IsErased = erased[e]
 		if err := d.Next(e); err != nil {
 			return err
 		}
 	}
 
+	d.IsErased = false
 	return nil
 }

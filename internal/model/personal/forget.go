@@ -2,6 +2,8 @@ package personal
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -25,6 +27,22 @@ const (
 	EraseAction  = Resource + ".erase"
 	ExportAction = Resource + ".export"
 )
+
+// ErasuresOf returns an erasure for each subject of a stream's messages, followed by the erasure of all subjects.
+func ErasuresOf(stream event.StreamID, messages ...proto.Message) (erasures []*cqrsflowv1.Forgotten) {
+	subjects := map[string]bool{}
+	for _, body := range messages {
+		Each(body, func(parent protoreflect.Message, mark Mark) {
+			subjects[ForStream(&cqrsflowv1.Forgotten{Subject: mark.SubjectIn(parent)}, stream).Subject] = true
+		})
+	}
+
+	for _, subject := range slices.Sorted(maps.Keys(subjects)) {
+		erasures = append(erasures, ForStream(&cqrsflowv1.Forgotten{Subject: subject}, stream))
+	}
+
+	return append(erasures, &cqrsflowv1.Forgotten{AllSubjects: true})
+}
 
 // ForStream returns a Forgotten event as it is recorded in a stream. Event handlers do not know the stream's ID, so the
 // event itself must state whether its subject is the stream.

@@ -20,11 +20,6 @@ func (l *List) SchemaVersion() int {
 	return (layoutVersion+int(l.Type.Version))*(maxVersion+1) + l.Version
 }
 
-// HasStatesOf reports whether the rows of a schema version have the list's layout and decider.Version.
-func (l *List) HasStatesOf(schemaVersion int) bool {
-	return schemaVersion/(maxVersion+1) == l.SchemaVersion()/(maxVersion+1)
-}
-
 // FieldIndex returns the name and the definition of a field's index. The name depends on the field's name, kind and
 // enum values, so it shows whether another version of the list has the same field.
 func (l *List) FieldIndex(f Field) (name, definition string) {
