@@ -45,6 +45,6 @@ func (c *migrateCmd) Run(env *cmdline.Env) error {
 		return err
 	}
 
-	fmt.Fprintln(env.Stdout, report)
+	fmt.Fprintln(env.Renaming(env.Stdout), report)
 	return nil
 }

@@ -82,14 +82,14 @@ func removeReleases() { _ = os.RemoveAll(builds.dir) }
 
 // adaptSources makes the only changes between the program under test and a release.
 func adaptSources(sources overlay) error {
-	return errors.Join(allowShortWindow(sources), ignoreAppliedOrder(sources))
+	return errors.Join(allowShortWindow(sources), recognizeRollbacks(sources))
 }
 
-// ignoreAppliedOrder makes `verify` skip the column that the law of the order reads. A replay can number the rows
-// differently, because concurrent commands have no order.
-func ignoreAppliedOrder(sources overlay) error {
-	const file = "consumers/internal/postgres/tables.go"
-	return sources.apply(edit{file, "t.omit(hints)", `t.omit(append(hints, "applied"))`})
+// recognizeRollbacks gives the check for deleted handlers the real checksum of the executable, although each process
+// poses as a new one. Otherwise a rollback would look like a release that has deleted a handler.
+func recognizeRollbacks(sources overlay) error {
+	const file = "internal/app/program/describe.go"
+	return sources.apply(edit{file, "Executable:     executable,", "Executable: executable[:8],"})
 }
 
 // allowShortWindow lowers the minimum of the deduplication window, which normally lasts at least as long as a

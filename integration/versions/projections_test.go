@@ -140,7 +140,7 @@ func TestRefusalsOfCorrectProjectionsNameTheWayOut(t *testing.T) {
 	}{
 		"a migration that adapts the rows": {
 			second: release{migration: `UPDATE revenue SET cents = 2 * cents`, onBooked: insertDouble},
-			hint:   "If these files adapt the rows, accept the difference",
+			hint:   "Nothing has checked what the new migration files do",
 		},
 		"a table of the application": {
 			first:   release{onAnonymized: readsFees},
@@ -161,6 +161,15 @@ func TestRefusalsOfCorrectProjectionsNameTheWayOut(t *testing.T) {
 			s.mustStart(c.second)
 		})
 	}
+}
+
+func TestAStatementThatCannotRunFailsWithoutWaitingForTheLimit(t *testing.T) {
+	s := newSystem(t)
+	s.serve(release{})
+
+	requireRefusal(t, s.migrate(release{onAnonymized: `DELETE FROM revenues WHERE id = $1`}),
+		"the projection revenue", `"revenues" does not exist`)
+	assert.NotContains(t, s.log(), "waiting")
 }
 
 func TestTheComparisonChangesNoTableOfTheApplication(t *testing.T) {

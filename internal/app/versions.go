@@ -149,7 +149,8 @@ func (a *App) checkBriefly(
 	case ctx.Err() != nil, errors.Is(err, event.ErrConfig):
 		return cmp.Or(ctx.Err(), err)
 	case len(result.Differences) > 0:
-		return result.Refusal(r.executable, nil)
+		return fmt.Errorf("%w\nThe previous release still starts. `cqrsflow migrate` finds this while it is running",
+			result.Refusal(r.executable, nil))
 	case len(result.Stale) > 0:
 		return fmt.Errorf("%w: another release has built a version of %s with the same number, but with other "+
 			"results: run `cqrsflow migrate`, which builds it again", event.ErrConfig, strings.Join(result.Stale, ", "))
@@ -165,10 +166,10 @@ func (a *App) checkBriefly(
 // checkVersionsInMigrate compares everything, records that the executable has passed, and returns the report. It
 // compares nothing in a rollback, during which the faulty release is still running.
 func (a *App) checkVersionsInMigrate(ctx context.Context, env *process.Env, features *features) (string, error) {
-	const deployable = "This release can be deployed. Its processes switch readers to its read models."
 	r, err := readRelease(ctx, env)
 	if err != nil || r.isRollback() {
-		return "Nothing was compared, because this executable has served before.\n" + deployable, err
+		return "This rollback can be deployed. Nothing was compared, because the executable has served before, so " +
+			"its read models return as they were. To check them, run `cqrsflow verify` afterwards.", err
 	}
 
 	const needsDatabase = true
@@ -190,7 +191,8 @@ func (a *App) checkVersionsInMigrate(ctx context.Context, env *process.Env, feat
 			return err
 		})
 	})
-	verdict, incomplete := deployable, result.Incomplete()
+	verdict := "This release can be deployed. Its processes switch readers to its read models."
+	incomplete := result.Incomplete()
 	if incomplete != nil && settings.AcceptPartial {
 		verdict, incomplete = "The check is partial, as you have accepted. You may deploy this release, at the risk "+
 			"of a forgotten version number.", nil

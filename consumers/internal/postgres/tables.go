@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -116,10 +117,12 @@ func (t *table) column(name string) (column, bool) {
 	return t.columns[i], true
 }
 
-// columnsNamedIn returns the names of the columns that a list has as "column" or as "table.column".
+// columnsNamedIn returns the names of the columns that a list has as "column" or as "table.column". A table of
+// tenants also has the name that its migration has given it.
 func (t *table) columnsNamedIn(names []string) (found []string) {
 	for _, c := range t.columns {
-		if slices.Contains(names, c.name) || slices.Contains(names, t.name+"."+c.name) {
+		forms := []string{c.name, t.name + "." + c.name, strings.TrimPrefix(t.name, "all_") + "." + c.name}
+		if slices.ContainsFunc(forms, func(form string) bool { return slices.Contains(names, form) }) {
 			found = append(found, c.name)
 		}
 	}

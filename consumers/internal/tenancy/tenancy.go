@@ -13,7 +13,6 @@ import (
 	_ "embed"
 	"io/fs"
 	"iter"
-	"strings"
 	"testing/fstest"
 
 	"github.com/jackc/pgx/v5"
@@ -216,17 +215,7 @@ func (m model) RetainedTables() (tables []string) {
 	return tables
 }
 
-// VolatileColumns returns the wrapped model's volatile columns, also under the new names of their tables.
-func (m model) VolatileColumns() (columns []string) {
-	for _, name := range readmodel.VolatileColumnsOf(m.ReadModel) {
-		columns = append(columns, name)
-		if strings.Contains(name, ".") {
-			columns = append(columns, "all_"+name)
-		}
-	}
-
-	return columns
-}
+func (m model) VolatileColumns() []string { return readmodel.VolatileColumnsOf(m.ReadModel) }
 
 // Inherit runs without a tenant, so the wrapped model must use the tables all_<name>.
 func (m model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {

@@ -72,7 +72,22 @@ func differencesOf(projection readmodel.Projection, diff *postgres.ReleaseDiff) 
 		return all
 	}
 
-	var places, details []string
+	var details []string
+	hint := func(applies bool, text string) {
+		if applies {
+			details = append(details, text)
+		}
+	}
+	hint(diff.NewDeadLetters > 0,
+		fmt.Sprintf("First correct that this release dead-letters %d events more.", diff.NewDeadLetters))
+	hint(len(diff.Columns) > 0, "If a column depends on more than the events, such as on the host or on another "+
+		"table, add it to the projection's VolatileColumns instead.")
+	hint(slices.Contains(projection.Sources, readmodel.Outcomes),
+		"If a table is filled from outcomes, add it to the projection's RetainedTables instead.")
+	hint(diff.NewMigrations, "Nothing has checked what the new migration files do to these rows. If you accept the "+
+		"difference because they adapt the rows, run `cqrsflow verify "+model.Name()+"` afterwards.")
+
+	places := slices.Clone(diff.Columns)
 	for _, table := range diff.Tables {
 		isOwn := func(column string) bool { return strings.HasPrefix(column, table.Table+".") }
 		if !slices.ContainsFunc(diff.Columns, isOwn) {
@@ -88,22 +103,6 @@ func differencesOf(projection readmodel.Projection, diff *postgres.ReleaseDiff) 
 		}
 	}
 
-	if diff.NewDeadLetters > 0 {
-		details = append(details, fmt.Sprintf("This release dead-letters %d events that the projection has applied. "+
-			"Correct that first.", diff.NewDeadLetters))
-	}
-	if diff.NewMigrations {
-		details = append(details, "The rows were compared before the new migration files have run. If these files "+
-			"adapt the rows, accept the difference.")
-	}
-	if slices.Contains(projection.Sources, readmodel.Outcomes) {
-		details = append(details, "If a table is filled from outcomes, add it to the projection's RetainedTables.")
-	}
-	if len(diff.Columns) > 0 {
-		details = append(details, "If a column depends on more than the events, such as on the host or on another "+
-			"table, add it to the projection's VolatileColumns.")
-	}
-
 	n := number{"projection", model.Name(), "SchemaVersion", model.SchemaVersion()}
-	return append(all, n.difference(strings.Join(slices.Concat(diff.Columns, places), ", "), details))
+	return append(all, n.difference(strings.Join(places, ", "), details))
 }

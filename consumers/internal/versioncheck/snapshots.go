@@ -22,7 +22,7 @@ func (r *run) compareSnapshots(ctx context.Context, f *findings, log *aggregates
 	if r.RequestSnapshots != nil && !r.hasListedStates(ctx, log) {
 		if isCovered, _ := r.awaitRound(ctx, topics); !isCovered {
 			f.UncomparedLogs = []string{log.Name}
-			f.note("the latest states", "no running process has written them; this release computes them again")
+			f.note("the latest states", "no process has written them in time; this release computes them again")
 		}
 	}
 

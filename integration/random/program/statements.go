@@ -33,6 +33,8 @@ func statements() projection.Spec {
 	return projection.Spec{
 		Name: "statements", SchemaVersion: schemaVersion, Migrations: migrations,
 		Relations: map[string]map[string]string{"statements": {"namesake": "account = $user"}},
+		// A replay can number the rows differently, because concurrent commands have no order.
+		VolatileColumns: []string{"statements.applied"},
 		On: []projection.Handler{
 			projection.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Debited) {
 				insert(q, e, body.Ref, -body.Amount, nil)
