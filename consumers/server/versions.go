@@ -15,6 +15,7 @@ type (
 // VersionChecker returns a checker for the verifier's servers that has the search indexes among the definitions.
 func (v Verifier) VersionChecker(definitions []Definition, pauses map[string]operator.Pause) VersionChecker {
 	checker := VersionChecker{Store: v.Store, Runner: v.runnerConfig()}
+	checker.Runner.QueueBytes = 1 << 20 // Several replays share the memory with the other comparisons.
 	for _, d := range definitions {
 		if d.IsIndex() && !d.Off {
 			index := versioncheck.Index{Projection: d.Projection, Documents: d.Documents}

@@ -57,8 +57,8 @@ func readPage(rows pgx.Rows, f *findings, list *listing.List) (_ []*stored, last
 	for isFull := false; !isFull && rows.Next(); {
 		stream := &stored{typ: list.Type, address: list.Type.At("", ""), list: list}
 		var hasGap bool
-		err := rows.Scan(&stream.address.Stream, &stream.address.Tenant, &stream.version, &stream.recorded,
-			&stream.state, &stream.view, &stream.members, &hasGap)
+		err := rows.Scan((*string)(&stream.address.Stream), &stream.address.Tenant, (*int64)(&stream.version),
+			&stream.recorded, &stream.state, &stream.view, &stream.members, &hasGap)
 		if err != nil {
 			return nil, last, err
 		}
