@@ -20,6 +20,7 @@ var settingsWithoutField = map[string]string{
 	"ops.url":     "only client commands use it",
 	"by":          "only client commands use it",
 	"user_token":  "only client commands use it",
+	"migrate.":    "the operator decides them for each deployment, in the environment of App.Migrate",
 }
 
 // fieldsByKey adds the fields of a struct and of its nested structs to fields, by the key of their setting.

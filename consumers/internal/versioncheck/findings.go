@@ -157,7 +157,8 @@ func (f *findings) examine(ctx context.Context, c candidate) (isRefused bool, _ 
 }
 
 func (f *findings) refuse(n number, example string) {
-	if f.differing[n]++; f.differing[n] <= maxExamples {
+	f.differing[n]++
+	if f.differing[n] <= maxExamples {
 		f.examples[n] = append(f.examples[n], example)
 	}
 }

@@ -37,7 +37,8 @@ func VisitPrefixes(ctx context.Context, db pg.DB, prefixes []StreamPrefix, visit
 	columns := []any{&position, (*int64)(&e.Version), &e.Type, &e.Time, &e.RecordedTime, &e.ContentType, &e.Data}
 	_, err := pgx.ForEachRow(rows, columns, func() error {
 		own := prefixes[position-1].Address
-		e.Tenant, e.Boundary, e.Aggregate, e.Stream = own.Tenant, own.Boundary, own.Aggregate, own.Stream
+		e.Tenant, e.Boundary = own.Tenant, own.Boundary
+		e.Aggregate, e.Stream = own.Aggregate, own.Stream
 		e.Time, e.RecordedTime = e.Time.UTC(), e.RecordedTime.UTC()
 		return visit(&e)
 	})
