@@ -171,7 +171,7 @@ func counters(executable string, fee int64, version uint32) (release, *decider.A
 			return decider.Events{&hotelv1.Anonymized{}}, nil
 		}),
 		decider.Handle(func(_ decider.CommandInfo, s *hotelv1.Commented, _ *hotelv1.Book) (decider.Events, error) {
-			return nil, event.Reject("state", "the text is "+s.Text)
+			return nil, event.Reject("state", "the text is %s", s.Text)
 		}),
 		decider.Apply(func(s *hotelv1.Commented, _ *hotelv1.Anonymized) { s.Text += fmt.Sprint(fee) }))
 	return release{executable: executable, only: []cqrsflow.Part{cqrsflow.Aggregate(aggregate)}}, aggregate
