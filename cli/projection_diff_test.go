@@ -116,7 +116,11 @@ func TestTheNextReleaseShowsWhatItChanges(t *testing.T) {
 	assert.Contains(t, run(2, "projection", "diff", "history"), "history cannot be compared")
 	assert.Contains(t, run(2, "projection", "diff", "units", "--examples=-1"), "it must be 0 to 1000")
 
-	run(0, "migrate")
+	assert.Contains(t, run(1, "migrate", "--compare-timeout", "0s"), "the time limit of 0s has ended")
+	partial := run(0, "migrate", "--compare-timeout", "0s", "--accept-partial")
+	assert.Contains(t, partial, "NOT compared:\n")
+	assert.NotContains(t, partial, "can be deployed")
+	assert.Contains(t, run(0, "migrate"), "This release can be deployed.")
 
 	sell("bob", "post")
 	poll.Until(t, "the active version has both orders", func() bool {
