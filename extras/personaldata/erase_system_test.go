@@ -162,6 +162,10 @@ func TestEraseAcrossRestarts(t *testing.T) {
 		assert.ErrorIs(t, err, query.ErrBehind)
 	})
 
+	// Each attempt of awaitPending has appended an event, and a busy machine needs several.
+	interruptedAt := mustRead(ctx, t, s.App, hotel.Bookings, "b-2").Version
+	require.GreaterOrEqual(t, int(interruptedAt), 2)
+
 	// The keys and the read model return to a time before the first erasure.
 	mustExec(t, s.App, `
 		DELETE FROM cqrsflow_personal_data.keys WHERE id IN (SELECT id FROM public.old_keys);
@@ -174,7 +178,7 @@ func TestEraseAcrossRestarts(t *testing.T) {
 	t.Run("an interrupted erasure finishes by itself", func(t *testing.T) {
 		awaitLiveKeys(t, s.App, "interrupted", 0)
 		mustErase(ctx, t, s.App, "interrupted", personaldata.StatusComplete)
-		assert.EqualValues(t, 2, mustRead(ctx, t, s.App, hotel.Bookings, "b-2").Version)
+		assert.Equal(t, interruptedAt, mustRead(ctx, t, s.App, hotel.Bookings, "b-2").Version)
 	})
 
 	t.Run("a restored database destroys the keys again, but not later ones", func(t *testing.T) {
