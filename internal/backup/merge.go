@@ -2,7 +2,7 @@ package backup
 
 import (
 	"container/heap"
-	"encoding/json"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"iter"

@@ -1,8 +1,7 @@
 package backup
 
 import (
-	"bytes"
-	"encoding/json"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"strconv"
@@ -95,9 +94,7 @@ func (s *sequence) checkSize(lineBytes int64) error {
 // parseBackupLine parses a line as a backup writes it.
 func parseBackupLine(text []byte) (*line, error) {
 	var parsed line
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&parsed); err != nil {
+	if err := json.Unmarshal(text, &parsed, json.RejectUnknownMembers(true)); err != nil {
 		return nil, fmt.Errorf("it is not an event in JSON: %.200s", err.Error())
 	}
 
@@ -106,8 +103,6 @@ func parseBackupLine(text []byte) (*line, error) {
 		len(parsed.Principal) + len(parsed.Variant) + len(parsed.Origin) + len(parsed.Transaction) +
 		len(parsed.Digest) + len(parsed.ContentType)
 	switch {
-	case len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0:
-		return nil, errors.New("it has text after its JSON object")
 	case attributeBytes > maxAttributeBytes:
 		return nil, fmt.Errorf("its attributes have %d bytes; at most %d are allowed",
 			attributeBytes, maxAttributeBytes)
