@@ -132,6 +132,7 @@ func TestDevFoldsAgainAfterAnEdit(t *testing.T) {
 		require.NoError(t, err)
 		assert.Contains(t, groups, consumerinfo.GroupID("", "memos", 2))
 		assert.NotContains(t, groups, consumerinfo.GroupID("", "memos", 1))
+		assert.Contains(t, groups, consumerinfo.GroupID("", "history", 1), "no edit can change the history")
 	})
 	d.shutDown()
 

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/consumerinfo"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -84,8 +85,9 @@ func (d *editor) discardReadModels(ctx context.Context) error {
 	}
 
 	for _, consumer := range d.Program.Consumers(d.Settings) {
-		// The unverifiable projections carry out erasures, and use no code of the application.
-		isOutdated := !consumer.Unverifiable || slices.Contains(pendingReaders, consumer.Model.Name())
+		// The history stores the events as they are, and the unverifiable projections carry out erasures.
+		usesApplication := !consumer.Unverifiable && consumer.Model.Name() != readstore.HistoryModel.Name
+		isOutdated := usesApplication || slices.Contains(pendingReaders, consumer.Model.Name())
 		if !consumer.Kind.IsReadModel() || !isOutdated {
 			continue
 		}
