@@ -20,6 +20,7 @@ generate: third-party
 	$(BUF) generate internal/testkit/dcb --output internal/testkit/dcb
 	$(BUF) generate internal/testkit/freight --output internal/testkit/freight
 	$(BUF) generate internal/testkit/hotel --output internal/testkit/hotel
+	$(BUF) generate internal/testkit/ledger --output internal/testkit/ledger
 	$(BUF) generate internal/testkit/lending --output internal/testkit/lending
 	$(BUF) generate integration/random/internal --output integration/random/internal
 	$(BUF) generate docs/examples/giftcard --output docs/examples/giftcard
@@ -31,8 +32,7 @@ schemas-check: third-party
 	BUF="$(BUF)" tools/schemas/check.sh
 
 third-party:
-	@mkdir -p dist/third_party/buf/validate
-	@go run -C tools ./schemas > dist/third_party/buf/validate/validate.proto
+	@go run -C tools ./schemas ../dist/third_party
 
 # Fails if the source is not formatted, or violates a rule of .golangci.yml or of internal/codecheck. PACKAGES selects
 # the packages for golangci-lint.

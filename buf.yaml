@@ -14,6 +14,7 @@ modules:
   - path: docs/examples/depot
   - path: internal/testkit/freight
   - path: internal/testkit/hotel
+  - path: internal/testkit/ledger
   - path: internal/testkit/lending
   - path: integration/random/internal
   - path: docs/examples/ticket

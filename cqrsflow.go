@@ -17,6 +17,7 @@
 // An aggregate is a state with typed handlers (package decider). Other parts use its events:
 //
 //   - [List] and [Search] list its streams, with filters, pagination and full-text search.
+//   - A table sums events up in Go, by a key of your choice (table.Part).
 //   - A projection fills SQL tables (projection.Part), and [Query] serves them over HTTP.
 //   - A reactor turns events into commands (reactor.Part). Reactors are also known as process managers or sagas.
 //   - A subscriber calls other systems (subscriber.Part).
@@ -26,7 +27,7 @@
 //
 // [Route] and [Worker] add custom code: HTTP handlers and background work.
 //
-// In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
+// In Go, [Client] sends commands, and [Read], [ReadTable] and [RunQuery] run queries.
 //
 // Each feature is a package that provides a [Part], and is linked only into applications that import it: accounts,
 // oidc, gateway, console, experiments, compare, personaldata, otlp and embedded.
@@ -74,14 +75,15 @@ type AggregateOption struct{ apply func(*program.Entry) }
 //
 // The list can be sorted by the times at which streams were created and updated. It can be filtered and sorted by the
 // given fields, and their values can be counted (?facets=). Name the fields as in the schema. They can be strings,
-// numbers, bools, enums, times and money, also inside nested messages ("address.city"). Each field gets an index, so
-// adding a field needs no rebuild. Queries by a new field work at once, but are slower until PostgreSQL has created the
-// index, for which it first waits for all older transactions, such as a running pg_dump. A negated filter
-// (?customer.not=) cannot use the index, so on a large list, combine it with another filter.
+// numbers, bools, enums, times, money, google.type.Date and google.type.Decimal, also inside nested messages
+// ("address.city"). Each field gets an index, so adding a field needs no rebuild. Queries by a new field work at once,
+// but are slower until PostgreSQL has created the index, for which it first waits for all older transactions, such as a
+// running pg_dump. A negated filter (?customer.not=) cannot use the index, so on a large list, combine it with another
+// filter.
 //
-// A time that is not set matches no filter. A number, amount or bool that is not set counts as its zero value, so
-// ?maxTotal=20 also matches the rows without an amount, unless you also filter by the currency. There is no filter for
-// an empty string or an unset enum. To find such rows, write a [Query].
+// A time, a date or a decimal that is not set, or not valid, matches no filter. A number, amount or bool that is not
+// set counts as its zero value, so ?maxTotal=20 also matches the rows without an amount, unless you also filter by the
+// currency. There is no filter for an empty string or an unset enum. To find such rows, write a [Query].
 //
 // A filter can have several values, and a stream matches if it has any of them: ?status=open&status=waiting. Repeated
 // strings, enums and integers ("tags", "lines.sku") can be used to filter and count, but not to sort. In the counts
@@ -101,10 +103,19 @@ func List(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Entry) { p.Options.List = append([]string{}, fields...) }}
 }
 
+// Alphabetical sorts strings of the [List] as a dictionary does: adam, de Vries, Émile, Zoe. Other strings are sorted
+// by their code points, as suits IDs. Neither order depends on the locale of PostgreSQL, and both consider the first
+// 100 characters. Raise the [ListVersion] when these fields change.
+func Alphabetical(fields ...string) AggregateOption {
+	return AggregateOption{func(p *program.Entry) {
+		p.Options.Alphabetical = append(p.Options.Alphabetical, fields...)
+	}}
+}
+
 // Search adds full-text search to the [List]. The parameter ?q= finds words, phrases and prefixes in the stream IDs and
-// in the given string fields. Phrases are found in the first 10,000 words of each stream. The best matches come first,
-// with highlights. The first field has the highest weight. A field can be inside a repeated field, such as
-// "notes.text".
+// in the given string fields. Phrases are found in the first 10,000 words of each stream, and a response that may lack
+// a later one has the field "incomplete". The best matches come first, with highlights. The first field has the highest
+// weight. A field can be inside a repeated field, such as "notes.text".
 //
 // Without fields, all string fields are searched. Raise the [ListVersion] when the searched fields change.
 //
@@ -122,7 +133,7 @@ func Search(fields ...string) AggregateOption {
 //
 //   - the [decider.View] or its message changes,
 //   - a [decider.Relation] is added, removed or changed,
-//   - the fields of [Search] change, or
+//   - the fields of [Search] or [Alphabetical] change, or
 //   - the fields of [List] change, and Elasticsearch mirrors the list.
 //
 // A higher version rebuilds the list and its search index next to the old ones. The command processor keeps its

@@ -81,6 +81,7 @@ nav:
           - guides/testing.md
       - Queries:
           - guides/lists.md
+          - guides/tables.md
           - guides/projections.md
           - guides/elasticsearch.md
           - guides/history.md

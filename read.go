@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers/table"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access"
@@ -97,7 +98,8 @@ func (r Reader[S]) Events(
 // enough. An error ends the iteration. For an aggregate with a [decider.View], use [ListViews].
 //
 // For a search without [query.Sort], PostgreSQL ranks only 10,000 of the matches. If there are more, the iteration
-// ends with [event.ErrInvalid] after these.
+// ends with [event.ErrInvalid] after these. It also ends with that error if the search may have missed a match, because
+// a row has changed its rank between two pages, or is too long to be searched for a phrase.
 func (r Reader[S]) List(ctx context.Context, options ...query.Option) iter.Seq2[query.Row[S], error] {
 	return ListViews[S](ctx, r, options...)
 }
@@ -169,6 +171,7 @@ func ListViews[V, S proto.Message](
 		return failedIteration[query.Row[V]](err)
 	}
 
+	isIncomplete := false
 	return paginate(read.typ.Name, "", func(cursor string) ([]query.Row[V], string, error) {
 		found, err := read.rows(ctx, reads.ListQuery{Limit: read.pageSize(), Cursor: cursor})
 		if err != nil {
@@ -181,7 +184,42 @@ func ListViews[V, S proto.Message](
 				event.ErrInvalid, readstore.MaxExamined)
 		}
 
+		isIncomplete = cursor != "" && isIncomplete || found.Incomplete
+		if err == nil && isIncomplete && found.Cursor == "" {
+			err = fmt.Errorf("%w: matches may be missing, because rows have changed their rank, which query.Sort "+
+				"prevents, or are too long to be searched for a phrase", event.ErrInvalid)
+		}
+
 		return rows, found.Cursor, err
+	})
+}
+
+// ReadTable iterates over the rows of a table that match all filters (such as [query.Equal]), in the order of
+// [query.Sort] or of the key. It fetches one page at a time. An error ends the iteration. The principal, policies,
+// [query.After] and errors are the same as for a [Reader].
+func ReadTable[R proto.Message](
+	ctx context.Context, a *App, of table.Table[R], options ...query.Option,
+) iter.Seq2[R, error] {
+	ctx, read, err := a.prepareRead(ctx, "ReadTable", options)
+	if err != nil {
+		return failedIteration[R](err)
+	}
+
+	return paginate(of.Name(), "", func(cursor string) ([]R, string, error) {
+		page, err := read.tableRows(ctx, of.Name(), cursor)
+		if err != nil {
+			return nil, "", err
+		}
+
+		rows := make([]R, len(page.Items))
+		for i, item := range page.Items {
+			rows[i] = rows[i].ProtoReflect().New().Interface().(R)
+			if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(item.Message, rows[i]); err != nil {
+				return rows[:i], "", fmt.Errorf("%w: a row may be of another release: %w", event.ErrUnavailable, err)
+			}
+		}
+
+		return rows, page.Cursor, nil
 	})
 }
 
@@ -213,13 +251,15 @@ var supportedOptions = map[string][]string{
 	"List":     {"After", "Filter", "Search", "Sort", "PageSize"},
 	"Count":    {"After", "Filter", "Search", "Sort", "PageSize", "Facets"},
 	"RunQuery": {"After", "Param"},
+
+	"ReadTable": {"After", "Filter", "Sort", "PageSize"},
 }
 
 // preparedRead is a read whose options are valid and whose App has started.
 type preparedRead struct {
 	service *queryserver.Service
 	options readoptions.Options
-	// typ is nil for a custom query.
+	// typ is nil for a table and for a custom query.
 	typ *aggregates.Type
 }
 
@@ -351,6 +391,20 @@ func (r *preparedRead) rows(ctx context.Context, listQuery reads.ListQuery) (rea
 	listQuery.Search = r.options.Search
 	listQuery.Sort = r.options.Sort
 	return r.service.Rows(ctx, r.request(ctx, r.typ.Plural), list, listQuery)
+}
+
+func (r *preparedRead) tableRows(ctx context.Context, name, cursor string) (readstore.TablePage, error) {
+	found, err := r.service.FindTable(name)
+	if err != nil {
+		return readstore.TablePage{}, err
+	}
+
+	filter := readstore.TableFilter{Sort: r.options.Sort, Limit: r.pageSize(), Cursor: cursor}
+	if filter.Where, err = found.Conditions(r.options.Filters); err != nil {
+		return readstore.TablePage{}, err
+	}
+
+	return r.service.TableRows(ctx, r.request(ctx, name), found, filter)
 }
 
 func (r *preparedRead) customQuery(ctx context.Context, path string) (any, error) {

@@ -90,6 +90,7 @@ func parseFlags(args []string) (measure.Config, error) {
 	flags.IntVar(&cfg.Backlog, "backlog", 1_500_000, "the number of commands in a backlog")
 	flags.IntVar(&cfg.KillEvents, "kill-events", 30_000, "the number of events during the three kills")
 	flags.IntVar(&cfg.QueryOrders, "query-orders", 200_000, "the number of orders that are queried")
+	flags.IntVar(&cfg.SumEvents, "sum-events", 3_000_000, "the number of events that are summed up")
 	flags.DurationVar(&cfg.Turn, "turn", 10*time.Second, "how long the latency is measured at each rate")
 	flags.DurationVar(&cfg.WarmUp, "warm-up", time.Minute, "the limit for the warm-up of a program; 0 for none")
 	flags.DurationVar(&cfg.BrokerWarmUp, "broker-warm-up", 3*time.Minute,
@@ -112,9 +113,10 @@ func parseFlags(args []string) (measure.Config, error) {
 	if flags.NArg() > 0 {
 		return cfg, fmt.Errorf("unexpected argument %q; select parts with -parts", flags.Arg(0))
 	}
-	if min(cfg.Rounds, cfg.QueryOrders) < 1 || min(cfg.Backlog, cfg.KillEvents) < 100 || cfg.Turn < time.Second {
+	if min(cfg.Rounds, cfg.QueryOrders) < 1 || min(cfg.Backlog, cfg.KillEvents, cfg.SumEvents) < 100 ||
+		cfg.Turn < time.Second {
 		return cfg, errors.New("-rounds and -query-orders must be at least 1, " +
-			"-backlog and -kill-events at least 100, and -turn at least 1s")
+			"-backlog, -kill-events and -sum-events at least 100, and -turn at least 1s")
 	}
 	if text := os.Getenv("CQRSFLOW_REPLICATION"); text != "" {
 		if cfg.Replication, err = strconv.Atoi(text); err != nil || cfg.Replication < 1 {

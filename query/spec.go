@@ -14,7 +14,7 @@ import (
 )
 
 // Spec defines a custom query, which reads a read model and returns a T. The HTTP API serves the query as a GET
-// request, and encodes the T as JSON. Add a Spec to an application with cqrsflow.Query.
+// request, and encodes the T as JSON, or its rows as CSV. Add a Spec to an application with cqrsflow.Query.
 type Spec[T any] struct {
 	// Path is the path of the request, such as "/v1/open-tickets" or "/v1/open-tickets/{customer}".
 	Path string
@@ -81,6 +81,9 @@ type Request struct {
 	Path map[string]string
 	// Params contains the query parameters, by name.
 	Params url.Values
+	// IsDownload is true if the caller has asked for CSV. A query that has pages or a limit should then return all
+	// rows.
+	IsDownload bool
 }
 
 // Period returns the first and the last instant of a parameter that contains a time in RFC 3339, or a date, which

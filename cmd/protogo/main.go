@@ -5,9 +5,9 @@
 //	//go:generate go tool protogo                 // in a Go file
 //
 // Imports are relative to the module's root. The well-known types, buf/validate/validate.proto,
-// cqrsflow/type/v1/money.proto and cqrsflow/v1/options.proto need no file. The option go_package is optional: by
-// default, the protobuf package ticket.v1 becomes the Go package ticketv1. The output is the same as that of
-// protoc-gen-go, so you can switch to protoc or buf at any time.
+// google/type/date.proto, google/type/decimal.proto, cqrsflow/type/v1/money.proto and cqrsflow/v1/options.proto need no
+// file. The option go_package is optional: by default, the protobuf package ticket.v1 becomes the Go package ticketv1.
+// The output is the same as that of protoc-gen-go, so you can switch to protoc or buf at any time.
 package main
 
 import (
@@ -23,6 +23,8 @@ import (
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate" // schemas may import it
 	"github.com/bufbuild/protocompile"
 	"golang.org/x/mod/modfile"
+	_ "google.golang.org/genproto/googleapis/type/date"    // schemas may import it
+	_ "google.golang.org/genproto/googleapis/type/decimal" // schemas may import it
 	gengo "google.golang.org/protobuf/cmd/protoc-gen-go/internal_gengo"
 	"google.golang.org/protobuf/compiler/protogen"
 	"google.golang.org/protobuf/reflect/protodesc"

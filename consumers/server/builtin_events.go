@@ -68,8 +68,8 @@ func filterBuiltInEvents(
 }
 
 // checkDeletion returns an error if a projection of eventTypes receives events of a deletable aggregate, but not the
-// deletions of its streams.
-func checkDeletion(projection string, types []*aggregates.Type, eventTypes []string) error {
+// deletions of its streams. handler is the code that it lacks.
+func checkDeletion(projection, handler string, types []*aggregates.Type, eventTypes []string) error {
 	if slices.Contains(eventTypes, aggregates.DeletedType) {
 		return nil
 	}
@@ -78,8 +78,8 @@ func checkDeletion(projection string, types []*aggregates.Type, eventTypes []str
 		for _, source := range sourcesOf(types, eventTypes, name) {
 			if source.Deletable && !isBuiltInEvent(name) {
 				return configErrorf("the projection %s handles %s, but it would not notice that a stream of %s is "+
-					"deleted: add projection.On(func(q *pgx.Batch, e *event.Recorded, _ *decider.Deleted) { … }) to "+
-					"remove its rows, with an empty function if the rows are to stay", projection, name, source.Name)
+					"deleted: add %s to remove its rows, with an empty function if the rows are to stay",
+					projection, name, source.Name, handler)
 			}
 		}
 	}

@@ -55,7 +55,9 @@ func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (re
 		if err := checkErasure(name, types, events); err != nil {
 			return readmodel.Projection{}, err
 		}
-		if err := checkDeletion(name, types, events); err != nil {
+
+		const handler = "projection.On(func(q *pgx.Batch, e *event.Recorded, _ *decider.Deleted) { … })"
+		if err := checkDeletion(name, handler, types, events); err != nil {
 			return readmodel.Projection{}, err
 		}
 

@@ -81,7 +81,7 @@ func checkNoSwitch(f facts, fault string, before, after schemaVersions) error {
 func (r *run) watchSwitch(to release) (stop func()) {
 	want := r.readActiveVersions()
 	if want != nil {
-		want["statements"] = to.schemaVersion
+		want["statements"], want["turnover"] = to.schemaVersion, to.schemaVersion
 	}
 
 	return r.repeat(500*time.Millisecond, func() {

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -30,13 +32,13 @@ func checkOwnWrite(statement []byte, refs ...string) error {
 	return nil
 }
 
-// checkRows compares the custom query, the lists and the history with the model.
+// checkRows compares the custom query, the table, the lists and the history with the model.
 func (r *run) checkRows(f facts, log eventLog) error {
 	m := model{facts: f, log: log, schemaVersion: r.deployed().release.schemaVersion}
 	errs := []error{r.checkPayouts(m)}
 	for i, p := range r.processes {
 		for _, tenant := range bank.Tenants {
-			errs = append(errs, r.checkStatement(m, p, tenant))
+			errs = append(errs, r.checkStatement(m, p, tenant), r.checkTurnover(m, p, tenant))
 		}
 
 		for _, id := range accounts {
@@ -66,6 +68,44 @@ func (r *run) checkStatement(m model, p *process, tenant string) error {
 
 	return errors.Join(m.compareEntries("the statement of "+tenant, got, want),
 		m.compareEntries("the statement of a user of "+tenant, own, m.entries(account(tenant, accounts[0]))))
+}
+
+// checkTurnover reads all pages of the table.
+func (r *run) checkTurnover(m model, p *process, tenant string) error {
+	got, want := map[int32]int{}, map[int32]int{}
+	for _, id := range append(slices.Clone(accounts), bank.InterestAccount) {
+		for _, entry := range m.entries(account(tenant, id)) {
+			want[entry.Amount]++
+		}
+	}
+
+	for path := "/v1/turnover"; path != ""; {
+		var page struct {
+			Items []struct {
+				Amount  int32
+				Entries int
+			}
+			Cursor string
+		}
+		if err := r.query(p, tenant, path, &page); err != nil {
+			return err
+		}
+
+		for _, row := range page.Items {
+			got[row.Amount] += row.Entries
+		}
+
+		path = ""
+		if page.Cursor != "" {
+			path = "/v1/turnover?cursor=" + url.QueryEscape(page.Cursor)
+		}
+	}
+
+	if !maps.Equal(got, want) {
+		return lawRows.unmet("the turnover of %s is %v, want %v", tenant, got, want)
+	}
+
+	return nil
 }
 
 // readOwnStatement queries the statement as the user who may see only the first account. An entry of another account

@@ -26,7 +26,7 @@ func (r *run) rotateKey(s step) {
 }
 
 func (r *run) rebuild(s step) {
-	names := []string{"statements", "accounts", "payouts", "history", "personal_data"}
+	names := []string{"statements", "accounts", "payouts", "history", "personal_data", "turnover"}
 	p := r.processes[s.process]
 	noteRelease := func() {
 		if p.currentRelease() != r.deployed().release {

@@ -71,6 +71,7 @@ func (a *App) queryConfig(guard *access.Guard, pool pg.DB, cipher personal.Ciphe
 	return queryserver.Config{
 		Aggregates: a.program.Open(),
 		Lists:      a.program.Lists,
+		Tables:     a.program.Tables,
 		Models:     a.program.Models(),
 		Indexes:    a.program.IndexModels(),
 		Queries:    a.program.Queries,

@@ -25,6 +25,9 @@ type Batch struct {
 	// IsRetry is set if the batch retries dead letters. Its AddDeadLetters then only replace dead letters that still
 	// exist, so that the batch cannot undo an operator's drop.
 	IsRetry bool
+	// HasBacklog is set while a version is filled, if further batches follow at once. The sink may then keep the batch
+	// in memory, and store it together with a later one. It must not do that with any other batch.
+	HasBacklog bool
 	// Events are the decoded events of the types that the projection wants, in offset order. The events of a
 	// transaction over several streams are in one batch, unless some of them are dead-lettered.
 	Events []event.Recorded

@@ -130,7 +130,7 @@ func Compare(model ReadModel, recorded ...Fingerprint) (Changes, error) {
 	return changes, nil
 }
 
-// compareDeclarations finds the changes of a list or a search index.
+// compareDeclarations finds the changes of a list, a table or a search index.
 func (c *Changes) compareDeclarations(model ReadModel, own, other Fingerprint) {
 	areComparable := own.SchemaVersion == other.SchemaVersion && own.Declaration != "" && other.Declaration != ""
 	hasOtherDeclaration := areComparable && own.Declaration != other.Declaration
@@ -143,8 +143,13 @@ func (c *Changes) compareDeclarations(model ReadModel, own, other Fingerprint) {
 
 	const listRemedy = "but the list still has the same version: raise cqrsflow.ListVersion, so that it is rebuilt"
 	_, isIndex := model.(SearchIndex)
+	_, isTable := model.(Generated)
 	var message string
 	switch {
+	case isTable:
+		message = fmt.Sprintf("the table %s has other fields, another key, or other events or personal fields, but "+
+			"still has version %d: raise its table.SchemaVersion, so that it is rebuilt",
+			model.Name(), own.SchemaVersion)
 	case isCustomIndex(model):
 		message = fmt.Sprintf("the index %s has another Definition, other lists or joins, other event types or other "+
 			"personal fields, but still has version %d: raise its Version, so that it is rebuilt",
@@ -153,7 +158,7 @@ func (c *Changes) compareDeclarations(model ReadModel, own, other Fingerprint) {
 		message = fmt.Sprintf("the search index %s has other fields of List or Search, or other relations, %s",
 			model.Name(), listRemedy)
 	default:
-		message = fmt.Sprintf("the list %s has other fields of Search or other relations, %s",
+		message = fmt.Sprintf("the list %s has other fields of Search or Alphabetical, or other relations, %s",
 			model.Name(), listRemedy)
 	}
 
@@ -205,8 +210,9 @@ func (c *Changes) compareVersions(model ReadModel, own Fingerprint, recorded []F
 
 	const format = "the %s %s has %s %d, but an earlier release has %d: restore that number or, to undo the change " +
 		"of that release, use a higher one"
+	_, isTable := model.(Generated)
 	switch {
-	case len(own.Migrations) > 0 && own.SchemaVersion < highestOfProjection:
+	case (isTable || len(own.Migrations) > 0) && own.SchemaVersion < highestOfProjection:
 		c.Reversals = append(c.Reversals,
 			fmt.Sprintf(format, "projection", model.Name(), "SchemaVersion", own.SchemaVersion, highestOfProjection))
 	case isCustomIndex(model) && own.indexVersion() < highestOfIndex:

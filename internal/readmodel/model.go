@@ -81,6 +81,48 @@ type Tables struct {
 	Schema string
 }
 
+// Name returns the name of a table for a query.
+func (t Tables) Name(table string) string {
+	if t.Schema == "" { // DB is a transaction of the sink, which has set the search path.
+		return table
+	}
+
+	return pgx.Identifier{t.Schema, table}.Sanitize()
+}
+
+// NewBatch returns a batch for queries that find rows by their keys.
+func (t Tables) NewBatch() *pgx.Batch {
+	var statements pgx.Batch
+	if t.Schema != "" {
+		// PostgreSQL would keep using a plan that it created while the table was nearly empty.
+		statements.Queue(`SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`)
+	}
+
+	return &statements
+}
+
+// Folding is a ReadModel that computes its rows in Go. While a version is filled, it keeps them in memory across
+// batches, and so writes a row once for many of its events.
+type Folding interface {
+	ReadModel
+	// NewFold returns an empty Fold.
+	NewFold() Fold
+}
+
+// Fold contains the changes of some batches that are not stored yet. It is not safe for concurrent use.
+type Fold interface {
+	// Add applies a batch to the rows in memory, and reads the missing rows. It fails rather than reading more than
+	// about maxBytes. After an error, the Fold has the same changes as before.
+	Add(ctx context.Context, batch *Batch, current Tables, maxBytes int) error
+	// Bytes estimates the memory of the rows.
+	Bytes() int
+	// Write stores the changes. It can be repeated in another transaction.
+	Write(ctx context.Context, tx pgx.Tx) error
+}
+
+// ErrFoldIsFull is the error of Fold.Add for a batch whose rows exceed the limit.
+var ErrFoldIsFull = errors.New("the rows of the batch do not fit into memory")
+
 // Indexed is a ReadModel with indexes in addition to its primary keys. They are created when a version has caught up
 // with the log, because filling a table is several times faster without them. Adding an index requires no new version.
 // An index that is no longer needed remains until its version is dropped.
@@ -138,8 +180,8 @@ func IsDurable(model ReadModel) bool {
 	return ok && durable.Durable()
 }
 
-// Retained is a ReadModel with tables that are filled from the outcomes of commands. Kafka deletes outcomes after their
-// retention time, so a rebuild cannot recompute these tables, and copies them instead.
+// Retained is a ReadModel with tables that do not follow from the events, such as those that are filled from the
+// outcomes of commands. Kafka deletes outcomes after their retention time, so a rebuild copies these tables.
 type Retained interface {
 	ReadModel
 	// RetainedTables returns the names of these tables. They are not compared with the log.
@@ -155,6 +197,13 @@ type Listed interface {
 	ReadModel
 	// AllRowsView returns the name of the view with the rows of all tenants. Its key is the columns id and tenant.
 	AllRowsView() string
+}
+
+// Generated is the ReadModel of a table, whose migrations follow from the message of its rows.
+type Generated interface {
+	Declared
+	// IsGenerated only marks the model.
+	IsGenerated()
 }
 
 // Volatile is a ReadModel with columns whose values do not follow from the events.

@@ -18,6 +18,9 @@ func Endpoints() []api.Endpoint {
 // ListEndpoints returns the endpoints for a page of a list, and for one of its rows.
 func ListEndpoints(list *listing.List) (page, row api.Endpoint) { return httpapi.ListEndpoints(list) }
 
+// TableEndpoint returns the endpoint of a table.
+func TableEndpoint(table *listing.Table) api.Endpoint { return httpapi.TableEndpoint(table) }
+
 // QueryEndpoint returns the endpoint of a custom query.
 func QueryEndpoint(q Query) api.Endpoint { return httpapi.CustomEndpoint(q.Operation, q.Reads) }
 

@@ -39,6 +39,8 @@ type Config struct {
 	Aggregates []*aggregates.Type
 	// Lists are the lists of the aggregate types that have one.
 	Lists []*listing.List
+	// Tables are the tables, whose read models are among Models.
+	Tables []*listing.Table
 	// Models are the read models in PostgreSQL other than the history, including those of Lists and of features.
 	Models []readstore.Model
 	// Indexes are the custom search indexes.

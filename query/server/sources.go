@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
@@ -63,6 +64,12 @@ func (c Config) Sources(waiter *readstore.Waiter) Sources {
 		states := c.statesOf(list)
 		sources.Lists = append(sources.Lists, List{List: list, States: states, Watcher: waiter.WatchRows(list)})
 		sources.Progress[states.SearchModel().Name] = states.SearchProgress(waiter)
+	}
+
+	for _, table := range c.Tables {
+		i := slices.IndexFunc(c.Models, func(model readstore.Model) bool { return model.Name == table.Name })
+		rows := readstore.NewTable(c.Pool, table)
+		sources.Tables = append(sources.Tables, service.Table{Table: table, Model: c.Models[i], Rows: rows})
 	}
 
 	indexes := map[string]reads.SearchIndex{}

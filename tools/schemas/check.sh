@@ -22,7 +22,7 @@ mkdir "$tmp/old"
 git archive --output "$tmp/old.tar" "$against" schemas auth/accounts/internal/schemas internal/testkit/schemas examples/shop examples/school
 tar -xf "$tmp/old.tar" -C "$tmp/old"
 mkdir -p "$tmp/old/internal/testkit"
-cp -R internal/testkit/freight internal/testkit/hotel internal/testkit/lending "$tmp/old/internal/testkit" # buf.yaml names them
+cp -R internal/testkit/freight internal/testkit/hotel internal/testkit/ledger internal/testkit/lending "$tmp/old/internal/testkit" # buf.yaml names them
 mkdir "$tmp/old/integration"
 cp -R integration/random "$tmp/old/integration" # buf.yaml names it
 mkdir -p "$tmp/old/docs/examples"

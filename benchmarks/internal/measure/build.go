@@ -20,7 +20,7 @@ func build(ctx context.Context, cfg Config) error {
 	out := cfg.built("") + "/"
 	module := filepath.Join(cfg.Root, "benchmarks")
 	steps := [][]string{
-		{"go", "build", "-C", cfg.Root, "-o", out, "./internal/testkit/benchorders"},
+		{"go", "build", "-C", cfg.Root, "-o", out, "./internal/testkit/benchorders", "./internal/testkit/benchcards"},
 		{"go", "build", "-C", module, "-o", out, "./peers/..."},
 	}
 	if slices.Contains(cfg.Programs, results.KafkaStreams) {
@@ -38,7 +38,7 @@ func build(ctx context.Context, cfg Config) error {
 			},
 			[]string{
 				"javac", "-cp", cfg.built("java/libs/*"), "-sourcepath", dir, "-d", cfg.built("java/classes"),
-				filepath.Join(dir, "Pipeline.java"),
+				filepath.Join(dir, "Pipeline.java"), filepath.Join(dir, "Sums.java"),
 			})
 	}
 

@@ -94,23 +94,31 @@ func (s *servers) environment(postgres *url.URL) []string {
 }
 
 func prepareCqrsflow(ctx context.Context, p *pipeline) (layout, error) {
+	p.trustTopic("order")
+	return prepareAnyCqrsflow(ctx, p)
+}
+
+// trustTopic accepts the commands of an ordinary Kafka client. Policies decide whether its service may send them.
+func (p *pipeline) trustTopic(aggregate string) {
 	key := make([]byte, 32)
 	_, _ = rand.Read(key) // never fails
 	p.environ = append(p.environ,
 		"CQRSFLOW_PRINCIPAL_KEYS=bench:"+base64.StdEncoding.EncodeToString(key),
-		// The commands come from an ordinary Kafka client, and the policies decide whether its service may send them.
-		"CQRSFLOW_PRINCIPAL_TRUSTED_TOPICS=order;service=bench;roles=clerk")
-	return prepareAnyCqrsflow(ctx, p)
+		"CQRSFLOW_PRINCIPAL_TRUSTED_TOPICS="+aggregate+";service=bench;roles=clerk")
 }
 
-// prepareAnyCqrsflow prepares everything except for access control.
-func prepareAnyCqrsflow(ctx context.Context, p *pipeline) (layout, error) {
+// useCqrsflow adds the settings that every process of cqrsflow needs.
+func (p *pipeline) useCqrsflow() {
 	p.environ = append(p.environ,
 		"CQRSFLOW_PREFIX="+p.prefix,
 		"CQRSFLOW_DATA="+p.dir,
 		"CQRSFLOW_OPS_ADDR=127.0.0.1:0",
 		"CQRSFLOW_START_WAIT=1m")
+}
 
+// prepareAnyCqrsflow prepares everything except for access control.
+func prepareAnyCqrsflow(ctx context.Context, p *pipeline) (layout, error) {
+	p.useCqrsflow()
 	schema := p.schemaPrefix()
 	return layout{
 		commandsTopic:  p.prefix + ".order.commands",
@@ -127,8 +135,13 @@ func prepareAnyCqrsflow(ctx context.Context, p *pipeline) (layout, error) {
 const cqrsflowExecutable = "benchorders"
 
 func (p *pipeline) applyTopology(ctx context.Context) error {
-	if text, err := p.command(ctx, p.built(cqrsflowExecutable), "topology", "apply").CombinedOutput(); err != nil {
-		return fmt.Errorf("topology apply: %w\n%s", err, text)
+	return p.runCqrsflow(ctx, cqrsflowExecutable, "topology", "apply")
+}
+
+// runCqrsflow runs a subcommand of an application.
+func (p *pipeline) runCqrsflow(ctx context.Context, executable string, args ...string) error {
+	if text, err := p.command(ctx, slices.Insert(args, 0, p.built(executable))...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w\n%s", args[0], args[1], err, text)
 	}
 
 	return nil
@@ -201,10 +214,16 @@ func (p *pipeline) peerLayout() layout {
 // streamsSettings are the fastest known settings of Kafka Streams for each part. The kills have its defaults.
 var streamsSettings = map[string][]string{
 	results.PartBacklog: {"commit.interval.ms=1000"},
+	results.PartSums:    {"commit.interval.ms=500"},
 	results.PartLatency: {"commit.interval.ms=10", "poll.ms=10", "producer.retry.backoff.ms=2"},
 }
 
 func streamsCommandLines(p *pipeline) map[string][]string {
+	return map[string][]string{p.program.name: p.java("Pipeline", p.prefix)}
+}
+
+// java returns the command line of a program on Kafka Streams. It has the servers, then args, and then the settings.
+func (p *pipeline) java(class string, args ...string) []string {
 	password, _ := p.database.User.Password()
 	login := url.Values{"user": {p.database.User.Username()}, "password": {password}}
 	if mode := p.database.Query().Get("sslmode"); mode != "" {
@@ -212,14 +231,14 @@ func streamsCommandLines(p *pipeline) map[string][]string {
 	}
 
 	jdbc := url.URL{Scheme: "jdbc:postgresql", Host: p.database.Host, Path: p.database.Path, RawQuery: login.Encode()}
-	args := []string{
+	start := []string{
 		"java", "-XX:+UseParallelGC", "-Xms1g", "-Djava.io.tmpdir=" + p.dir,
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 		"-cp", p.built("java/classes") + ":" + p.built("java/libs/*"),
-		"Pipeline", p.servers.brokers, jdbc.String(), p.prefix,
-		"state.dir=" + p.dir, "replication.factor=" + strconv.Itoa(p.servers.replication),
+		class, p.servers.brokers, jdbc.String(),
 	}
-	return map[string][]string{p.program.name: slices.Concat(args, streamsSettings[p.part], p.StreamsSettings)}
+	settings := []string{"state.dir=" + p.dir, "replication.factor=" + strconv.Itoa(p.servers.replication)}
+	return slices.Concat(start, args, settings, streamsSettings[p.part], p.StreamsSettings)
 }
 
 func goPeerCommandLines(p *pipeline) map[string][]string {

@@ -33,7 +33,7 @@ const (
 func Parts() []string {
 	return []string{
 		partBuild, results.PartBacklog, results.PartLatency, results.PartTable, results.PartKills, results.PartQueries,
-		partReplicated,
+		results.PartSums, partReplicated,
 	}
 }
 
@@ -51,11 +51,11 @@ type Config struct {
 	// Replication is the number of replicas on Brokers. The default is the number of brokers, but at most 3.
 	Replication int
 
-	Rounds, Backlog, KillEvents, QueryOrders int
-	Rates                                    []int
-	Turn, WarmUp, BrokerWarmUp               time.Duration
-	CqrsflowFlags, StreamsSettings           []string
-	SkipBuild                                bool
+	Rounds, Backlog, KillEvents, QueryOrders, SumEvents int
+	Rates                                               []int
+	Turn, WarmUp, BrokerWarmUp                          time.Duration
+	CqrsflowFlags, StreamsSettings                      []string
+	SkipBuild                                           bool
 
 	// commit describes the source that is measured. Run sets it.
 	commit string
@@ -98,6 +98,7 @@ func Run(ctx context.Context, cfg Config) error {
 		{results.PartTable, (*bench).table},
 		{results.PartKills, (*bench).kills},
 		{results.PartQueries, (*bench).queries},
+		{results.PartSums, (*bench).sums},
 	}); err != nil {
 		return err
 	}

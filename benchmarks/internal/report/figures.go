@@ -20,7 +20,9 @@ var titles = map[string]string{
 	results.Watermill:    "Watermill",
 	results.Sarama:       "By hand on sarama",
 
-	results.WithoutGateway: "cqrsflow",
+	results.WithoutGateway:   "cqrsflow",
+	results.Projection:       "A projection in SQL",
+	results.PresummedStreams: "Kafka Streams, summing before it repartitions",
 }
 
 var backlogTitles = map[string]string{

@@ -32,6 +32,7 @@ var tables = map[string]func(figures) string{
 	"three-brokers": figures.threeBrokers,
 	"queries":       figures.queries,
 	"table":         figures.tableOfEvents,
+	"sums":          figures.sums,
 	"backlogs":      figures.backlogRounds,
 	"latencies":     figures.latencyRounds,
 	"cpu":           figures.everydayCPU,
@@ -41,7 +42,7 @@ var tables = map[string]func(figures) string{
 // Summary returns the tables as Markdown. It omits those that have no results.
 func Summary(measured []results.Result) string {
 	var summary strings.Builder
-	for _, name := range []string{"", "backlogs", "latencies", "cpu", "queries", "table"} {
+	for _, name := range []string{"", "backlogs", "latencies", "cpu", "queries", "table", "sums"} {
 		if text := tables[name](measured); text != notMeasured {
 			summary.WriteString("\n" + text)
 		}

@@ -23,6 +23,10 @@ const (
 	// These take part only in PartQueries, in which Cqrsflow has a gateway. Handler is written by hand.
 	WithoutGateway = "cqrsflow-api"
 	Handler        = "handler"
+	// These take part only in PartSums, in which Cqrsflow has a table. Projection runs a statement for each event.
+	// PresummedStreams sums the events of each partition before it repartitions them.
+	Projection       = "cqrsflow-sql"
+	PresummedStreams = "kafka-streams-presummed"
 )
 
 // The values of Result.Part.
@@ -32,6 +36,7 @@ const (
 	PartKills   = "kills"
 	PartQueries = "queries"
 	PartTable   = "table"
+	PartSums    = "sums"
 )
 
 // The values of Result.Case for a backlog.
@@ -53,7 +58,8 @@ func Backlogs() []string {
 // Figure identifies what was measured. The rounds of a figure are combined.
 type Figure struct {
 	Part string `json:"part"`
-	// Case is the kind of backlog, the commands per second, the name of a query, or the load of HTTP clients.
+	// Case is the kind of backlog, the commands per second, the name of a query, the load of HTTP clients, or the
+	// number of sums.
 	Case    string `json:"case,omitempty"`
 	Program string `json:"program"`
 	Brokers int    `json:"brokers"`
@@ -74,7 +80,7 @@ type Result struct {
 	WarmUp WarmUp `json:"warmUp,omitzero"`
 
 	// Commands is the size of a backlog, and Rate the commands per second with which it was processed. For a query,
-	// Rate and CPU count responses.
+	// Rate and CPU count responses. For sums, they count events.
 	Commands int     `json:"commands,omitempty"`
 	Rate     float64 `json:"rate,omitempty"`
 	// CPU is the CPU time per command in µs, by process and server.

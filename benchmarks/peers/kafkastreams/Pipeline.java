@@ -22,8 +22,19 @@ public final class Pipeline {
     String jdbcUrl = args[1];
     String prefix = args[2];
 
+    Properties settings = settings(prefix, brokers, List.of(args).subList(3, args.length));
+    // A static member gets its partitions back as soon as it has restarted.
+    settings.put("group.instance.id", "decide");
+
+    new KafkaStreams(topology(prefix), settings).start();
+    new Thread(new Sink(brokers, jdbcUrl, prefix + "-events", Tables::writeEvents)).start();
+    new Sink(brokers, jdbcUrl, prefix + "-states", Tables::writeOrders).run();
+  }
+
+  /** Returns the settings of an application. Each of the further ones has the form NAME=VALUE. */
+  static Properties settings(String id, String brokers, List<String> further) {
     Properties settings = new Properties();
-    settings.put("application.id", prefix);
+    settings.put("application.id", id);
     settings.put("bootstrap.servers", brokers);
     settings.put("processing.guarantee", "exactly_once_v2");
     settings.put("num.stream.threads", "2");
@@ -31,16 +42,11 @@ public final class Pipeline {
     settings.put("consumer.max.poll.records", "5000");
     settings.put("producer.batch.size", "262144");
     settings.put("producer.compression.type", "lz4");
-    // A static member gets its partitions back as soon as it has restarted.
-    settings.put("group.instance.id", "decide");
-    for (String setting : List.of(args).subList(3, args.length)) {
+    for (String setting : further) {
       String[] nameAndValue = setting.split("=", 2);
       settings.put(nameAndValue[0], nameAndValue[1]);
     }
-
-    new KafkaStreams(topology(prefix), settings).start();
-    new Thread(new Sink(brokers, jdbcUrl, prefix + "-events", Tables::writeEvents)).start();
-    new Sink(brokers, jdbcUrl, prefix + "-states", Tables::writeOrders).run();
+    return settings;
   }
 
   private static Topology topology(String prefix) {

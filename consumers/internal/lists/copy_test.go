@@ -3,6 +3,7 @@
 package lists_test
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
@@ -21,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/testkit/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
@@ -123,15 +126,15 @@ func TestALargeBatchLoadsItsRowsInGroupsOfLimitedSize(t *testing.T) {
 				side.Apply(events...)
 			}
 			applyToAll(1, &samplev1.Sample{Note: strings.Repeat("x", 160<<10)})
-			pgtest.Exec(t, side.Store.Pool(), `CREATE TABLE public.deletions (number serial, count bigint);
+			pgtest.Exec(t, side.Store.Pool(), `CREATE TABLE public.updates (number serial, count bigint);
 				CREATE FUNCTION public.record() RETURNS trigger LANGUAGE plpgsql AS
-					'BEGIN INSERT INTO public.deletions (count) SELECT count(*) FROM deleted; RETURN NULL; END';
-				CREATE TRIGGER record AFTER DELETE ON cqrsflow_lab_tests_v1.states REFERENCING OLD TABLE AS deleted
+					'BEGIN INSERT INTO public.updates (count) SELECT count(*) FROM updated; RETURN NULL; END';
+				CREATE TRIGGER record AFTER UPDATE ON cqrsflow_lab_tests_v1.states REFERENCING OLD TABLE AS updated
 					EXECUTE FUNCTION public.record()`)
 
 			applyToAll(2, &samplev1.Sample{})
 
-			assert.Equal(t, []int{52, 52, 16}, column[int](t, side, `SELECT count FROM deletions ORDER BY number`),
+			assert.Equal(t, []int{52, 52, 16}, column[int](t, side, `SELECT count FROM updates ORDER BY number`),
 				"52 snapshots reach 8 MiB")
 			assert.Equal(t, slices.Repeat([]int{2}, 120),
 				column[int](t, side, `SELECT version FROM cqrsflow_lab_tests_v1.states`))
@@ -217,4 +220,59 @@ func TestTimesAndAmountsHaveColumns(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.EqualValues(t, len(events), read.RowsAffected(), name)
 	}
+}
+
+func TestALockingReadFindsTheRowsOfALargeBatch(t *testing.T) {
+	t.Parallel()
+	side := open(t)
+	first := plainStreams(side)
+	side.Apply(first...)
+
+	// The reader's snapshot is older than the batch, and it stops before its first row until the batch has committed.
+	pool := side.Store.Pool()
+	gate, err := pool.Begin(t.Context())
+	require.NoError(t, err)
+	pgtest.Exec(t, gate, `SELECT pg_advisory_xact_lock(1)`)
+	var found int
+	var reader errgroup.Group
+	reader.Go(func() error {
+		return pool.QueryRow(t.Context(), `SELECT count(*) FROM (SELECT FROM cqrsflow_views.lab_tests
+			WHERE (SELECT pg_advisory_xact_lock(1)::text) = '' FOR SHARE) AS locked`).Scan(&found)
+	})
+	poll.Within(t, time.Minute, "the reader waits", func() bool {
+		return column[bool](t, side, `SELECT EXISTS (SELECT FROM pg_stat_activity
+			WHERE datname = current_database() AND wait_event = 'advisory')`)[0]
+	})
+
+	var second []event.Recorded
+	for _, e := range first {
+		second = append(second, side.Event(string(e.Stream), 2, searchtest.Trial(2, "cleo")))
+	}
+
+	side.Apply(second...)
+	require.NoError(t, errors.Join(gate.Rollback(t.Context()), reader.Wait()))
+	assert.Equal(t, len(first), found)
+}
+
+func TestHeldRowsEqualStoredRows(t *testing.T) {
+	t.Parallel()
+	held, stored := open(t), open(t)
+	var events []event.Recorded
+	for n := range 600 {
+		state := searchtest.Trial(int32(n), fmt.Sprint("owner-", n%7))
+		events = append(events, held.Event(fmt.Sprint("s-", n%200), event.Version(1+n/200), state))
+	}
+
+	stored.Apply(events...)
+	held.Apply(events[:150]...)
+	before := tableOf(t, held)
+	for part := range slices.Chunk(events[150:590], 110) {
+		batch := searchtest.Batch(held.Rows, part...)
+		batch.HasBacklog = true
+		require.NoError(t, held.Rows.Apply(t.Context(), batch))
+	}
+
+	assert.Equal(t, before, tableOf(t, held), "nothing is written while more batches follow")
+	held.Apply(events[590:]...)
+	assert.Equal(t, tableOf(t, stored), tableOf(t, held))
 }

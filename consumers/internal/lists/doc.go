@@ -13,14 +13,13 @@
 //     expressions. Each time and amount of the view has a column, declared or not, so a new field still needs no
 //     rebuild.
 //   - An enum is indexed by its word. The API sorts by its number, so it reads one range of that index for each value.
-//   - A text has two indexes. A B-tree of its beginning serves the API's order, in the database's collation. A radix
-//     tree serves SQL clients, because that B-tree can neither hold long texts nor find the rows for LIKE 'x%'.
+//   - A text has two indexes. A B-tree of its beginning serves the API's order, by code points. A radix
+//     tree serves SQL clients, because that B-tree cannot hold long texts.
 //   - The index of created_at includes the ID. Otherwise, the default page would have to sort all rows that were
 //     created at the same time.
 //   - A backlog is written in bulk, with larger batches and a pending list for the index of the words. A large batch
-//     deletes the rows that it changes, and writes them with COPY, together with the new rows. So logical replication
-//     shows some changes as a deletion and an insertion in one transaction. A small batch uses an upsert, which needs
-//     fewer round trips.
+//     writes its new rows with COPY. A small batch uses only an upsert, which needs fewer round trips.
+//   - While a version is filled, its rows stay in memory across batches (held.go).
 //
 // Each event updates all indexes of its row, so the size of the indexes depends on how many rows change between two
 // runs of autovacuum. BenchmarkUpdates prints these sizes over time.

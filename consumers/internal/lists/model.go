@@ -6,20 +6,17 @@ import (
 	_ "embed"
 	"fmt"
 	"io/fs"
+	"math"
 	"strings"
 	"testing/fstest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
 // migration creates the table. Model.Migrations adds the columns of the relations, the times and the amounts.
@@ -45,6 +42,7 @@ var (
 	_ readmodel.Declared = Model{}
 	_ readmodel.Related  = Model{}
 	_ readmodel.Listed   = Model{}
+	_ readmodel.Folding  = Model{}
 )
 
 // Projection returns the projection for the list's Model.
@@ -76,6 +74,11 @@ func (m Model) Migrations() fs.FS {
 		names += column + ", "
 	}
 
+	for _, field := range m.List.Alphabetical {
+		definitions += field.OrderColumn() + ` text COLLATE "C" NOT NULL, `
+		names += field.OrderColumn() + ", "
+	}
+
 	text := strings.NewReplacer("{column definitions}", definitions, "{columns}", names).Replace(migration)
 	if m.List.Type.Personal {
 		text += withoutStatistics("words")
@@ -84,6 +87,12 @@ func (m Model) Migrations() fs.FS {
 	for _, field := range m.List.Stored {
 		if m.List.IsPersonal(field) {
 			text += withoutStatistics(field.QuotedColumn())
+		}
+	}
+
+	for _, field := range m.List.Alphabetical {
+		if m.List.Type.Personal {
+			text += withoutStatistics(field.OrderColumn())
 		}
 	}
 
@@ -105,7 +114,7 @@ func (m Model) AllRowsView() string { return m.List.AllRowsView() }
 // Columns implements readmodel.Typed. The view has a column for each field of the list.
 func (m Model) Columns() []string { return m.List.Columns() }
 
-// Declares implements readmodel.Declared. It describes the fields that are indexed for search, and the relations.
+// Declares implements readmodel.Declared. It describes the searched and the alphabetical fields, and the relations.
 func (m Model) Declares() string {
 	names := []string{"search"}
 	for _, t := range m.List.SearchFields {
@@ -114,6 +123,10 @@ func (m Model) Declares() string {
 
 	for _, relation := range m.List.Type.Relations {
 		names = append(names, m.List.DescribeRelation(relation))
+	}
+
+	for _, field := range m.List.Alphabetical {
+		names = append(names, "alphabetical "+field.Name)
 	}
 
 	return strings.Join(names, " ")
@@ -132,6 +145,14 @@ func (m Model) Indexes() map[string]string {
 	addIndex := func(definition string) { indexes[listing.IndexName(definition)] = definition }
 	if m.List.Type.Tenanted {
 		addIndex("states (tenant, id)")
+	}
+
+	if len(m.List.SearchFields) > 0 { // for the few rows in which a search can miss a phrase
+		addIndex("states (tenant) WHERE " + listing.MayBeLongSQL)
+	}
+
+	for _, field := range m.List.Alphabetical {
+		addIndex(m.List.SortIndex(field.OrderColumn()))
 	}
 
 	addIndex(m.List.SortIndex("created_at"))
@@ -190,14 +211,14 @@ type row struct {
 	last    *event.Recorded // the stream's last event in the batch
 }
 
-// maxUpsertedEvents is the size of a batch up to which an upsert is faster than DELETE and COPY, which need more round
-// trips.
+// maxUpsertedEvents is the size of a batch up to which an upsert of all rows is faster than applyInBulk, which needs
+// more round trips.
 const maxUpsertedEvents = 100
 
 // Apply implements readmodel.ReadModel.
 func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) error {
 	if len(b.Events) > maxUpsertedEvents {
-		return m.replaceRows(ctx, tx, b)
+		return m.applyInBulk(ctx, tx, b)
 	}
 
 	var q pgx.Batch
@@ -215,7 +236,7 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *readmodel.Batch) error {
 // Queue implements readmodel.Queued.
 func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *readmodel.Batch, current readmodel.Tables) error {
 	streams := streamsOf(b)
-	stored, err := m.load(ctx, current, streams)
+	stored, err := m.load(ctx, current, streams, math.MaxInt)
 	if err != nil {
 		return err
 	}
@@ -272,7 +293,7 @@ func (m Model) applyEvent(batch *readmodel.Batch, target *row, recorded *event.R
 
 // load returns the rows as they are before the events. A stream whose first event is among the events needs no query.
 func (m Model) load(
-	ctx context.Context, tables readmodel.Tables, streams []streamEvents,
+	ctx context.Context, tables readmodel.Tables, streams []streamEvents, maxBytes int,
 ) (stored map[streamID]storedRow, err error) {
 	var ids []streamID
 	for _, stream := range streams {
@@ -286,20 +307,13 @@ func (m Model) load(
 	}
 
 	where, args := m.selecting(ids)
-
-	var statements pgx.Batch
-	table := "states"
-	if tables.Schema != "" {
-		table = pgx.Identifier{tables.Schema, table}.Sanitize()
-		// PostgreSQL would keep using a plan that it created while the table was nearly empty.
-		statements.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
-	}
-
-	statements.Queue(`SELECT `+storedColumns+` FROM `+table+` WHERE `+where, args...).Query(func(rows pgx.Rows) error {
-		stored, err = collectStored(rows, len(ids))
+	statements := tables.NewBatch()
+	query := statements.Queue(`SELECT `+storedColumns+` FROM `+tables.Name("states")+` WHERE `+where, args...)
+	query.Query(func(rows pgx.Rows) error {
+		stored, err = collectStored(rows, len(ids), maxBytes)
 		return err
 	})
-	if err := tables.DB.SendBatch(ctx, &statements).Close(); err != nil {
+	if err := tables.DB.SendBatch(ctx, statements).Close(); err != nil {
 		return nil, fmt.Errorf("load %s: %w", m.Name(), err)
 	}
 
@@ -332,7 +346,7 @@ type storedRow struct {
 // storedColumns are the columns that collectStored reads.
 const storedColumns = "id, tenant, version, snapshot, created_at, updated_at"
 
-func collectStored(rows pgx.Rows, expected int) (map[streamID]storedRow, error) {
+func collectStored(rows pgx.Rows, expected, maxBytes int) (map[streamID]storedRow, error) {
 	stored := make(map[streamID]storedRow, expected)
 	var id streamID
 	var next storedRow
@@ -341,190 +355,13 @@ func collectStored(rows pgx.Rows, expected int) (map[streamID]storedRow, error) 
 	}
 	_, err := pgx.ForEachRow(rows, columns, func() error {
 		stored[id] = next
+		if maxBytes -= len(next.snapshot); maxBytes < 0 {
+			return readmodel.ErrFoldIsFull
+		}
+
 		return nil
 	})
 	return stored, err
-}
-
-// store queues the statement that writes the changed rows.
-func (m Model) store(statements *pgx.Batch, changed []*row) error {
-	count := len(changed)
-	if count == 0 {
-		return nil
-	}
-
-	ids := make([]string, count)
-	versions := make([]int64, count)
-	states := make([]*string, count)
-	created := make([]time.Time, count)
-	updated := make([]time.Time, count)
-	snapshots := make([][]byte, count)
-	words := make([]string, count)
-	tenants := make([]string, count)
-	times := make([]*string, count)
-	views := make([]listing.EncodedView, count)
-	for i, changedRow := range changed {
-		encoded, err := m.encode(changedRow)
-		if err != nil {
-			return changedRow.rejectEncoding(err)
-		}
-
-		views[i] = encoded.view
-		snapshots[i] = encoded.snapshot
-		states[i] = nullableText(encoded.viewJSON)
-		words[i] = m.List.Vector(changedRow.id, encoded.view)
-		times[i] = nullableText(encoded.times)
-		ids[i] = string(changedRow.id)
-		versions[i] = int64(changedRow.Version)
-		created[i] = changedRow.created
-		updated[i] = changedRow.RecordedTime
-		tenants[i] = changedRow.tenant
-	}
-
-	args := []any{ids, versions, states, created, updated, snapshots, words, tenants, times}
-	for _, relation := range m.List.Type.Relations {
-		users, err := usersOf(relation, changed)
-		if err != nil {
-			return err
-		}
-
-		args = append(args, users)
-	}
-
-	for _, field := range m.List.Stored {
-		args = append(args, storedValues(field, views))
-	}
-
-	statements.Queue(m.upsertSQL(), args...)
-	return nil
-}
-
-// storedValues returns the values of a time or an amount in some views, as an argument of upsertSQL.
-func storedValues(field listing.Field, views []listing.EncodedView) any {
-	if field.Kind == listing.Money {
-		amounts := make([]string, len(views))
-		for i, view := range views {
-			amounts[i] = string(field.StoredValue(view).(pg.Numeric))
-		}
-
-		return amounts
-	}
-
-	times := make([]*time.Time, len(views))
-	for i, view := range views {
-		if value, isSet := field.StoredValue(view).(time.Time); isSet {
-			times[i] = &value
-		}
-	}
-
-	return times
-}
-
-func nullableText(text []byte) *string {
-	if text == nil {
-		return nil
-	}
-
-	return new(string(text))
-}
-
-// upsertSQL returns the statement that writes rows. Its arguments are arrays with an element for each row: one array
-// for each standard column, followed by one for each relation (see usersOf), and one for each time and amount.
-func (m Model) upsertSQL() string {
-	const standardArguments = 9
-	var columns, values, arguments, updates string
-	for i, relation := range m.List.Type.Relations {
-		column := listing.RelationColumn(relation)
-		columns += ", " + column
-		arguments += fmt.Sprintf(", $%d::text[]", standardArguments+i+1)
-		updates += ", " + column + " = excluded." + column
-		if relation.Many {
-			values += ", string_to_array(" + column + ", '" + userSeparator + "')"
-		} else {
-			values += ", " + column
-		}
-	}
-
-	for i, field := range m.List.Stored {
-		column, sqlType := field.SQL()
-		array := "timestamptz[]"
-		if field.Kind == listing.Money {
-			array = "text[]"
-		}
-
-		columns += ", " + column
-		arguments += fmt.Sprintf(", $%d::%s", standardArguments+len(m.List.Type.Relations)+i+1, array)
-		updates += ", " + column + " = excluded." + column
-		values += ", " + column + "::" + sqlType
-	}
-
-	return `INSERT INTO states (id, version, state, created_at, updated_at, snapshot, words, bytes, tenant,
-			state_times` + columns + `)
-		SELECT id, version, state::jsonb, created_at, updated_at, snapshot, words::tsvector,
-			coalesce(octet_length(state), 0), tenant, state_times::jsonb` + values + `
-		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::timestamptz[], $5::timestamptz[],
-			$6::bytea[], $7::text[], $8::text[], $9::text[]` + arguments + `)
-			AS u (id, version, state, created_at, updated_at, snapshot, words, tenant, state_times` + columns + `)
-		ON CONFLICT (id, tenant) DO UPDATE
-		SET version = excluded.version, state = excluded.state,
-			created_at = excluded.created_at, updated_at = excluded.updated_at,
-			snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes,
-			state_times = excluded.state_times` + updates + `
-		WHERE states.version < excluded.version`
-}
-
-// encodedState contains the values of the columns that are derived from a stream's state.
-type encodedState struct {
-	snapshot []byte // the complete state, from which the next batch continues
-	// view and viewJSON are nil if the state has no view.
-	view     listing.EncodedView
-	viewJSON []byte
-	times    []byte // JSON of listing.TimesOf, or nil if the view is the state itself
-}
-
-// rejectEncoding rejects the row's last event after an error of encode, such as for a time after the year 9999.
-func (r *row) rejectEncoding(err error) error {
-	return readmodel.Reject(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
-}
-
-// encode returns the columns that are derived from a row's state.
-func (m Model) encode(changed *row) (encodedState, error) {
-	aggregate := m.List.Type
-	snapshot, err := aggregate.Codec.EncodeState(nil, changed.State)
-	if err != nil {
-		return encodedState{}, err
-	}
-
-	encoded := encodedState{snapshot: snapshot}
-	if aggregate.Funcs.View != nil {
-		times, err := aggregate.Codec.JSON(listing.TimesOf(changed.State.(proto.Message)))
-		if err != nil {
-			return encodedState{}, err
-		}
-
-		encoded.times = times
-	}
-
-	view := aggregate.View(changed.State)
-	if view == nil {
-		return encoded, nil
-	}
-
-	message := view.(proto.Message) // listing.New checks this type
-	encoded.view = snapshot
-	if aggregate.Funcs.View != nil {
-		if encoded.view, err = codec.Marshal(message); err != nil {
-			return encodedState{}, err
-		}
-	}
-
-	viewJSON, err := codec.JSONFrom(encoded.view, message)
-	if err != nil {
-		return encodedState{}, err
-	}
-
-	encoded.viewJSON = projection.CleanJSON(viewJSON)
-	return encoded, nil
 }
 
 // Parallel implements readmodel.Parallel. Partitions are independent, because each row belongs to one stream.

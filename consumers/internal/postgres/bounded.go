@@ -126,6 +126,15 @@ func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error 
 		return nil
 	}
 
+	// A partition counts as finished only when all its batches are stored.
+	for i, session := range sessions {
+		if parts[i].Batch.To.Next == session.end.Next {
+			for _, part := range parts {
+				part.Batch.HasBacklog = false
+			}
+		}
+	}
+
 	if err := bs.JointSink.ApplyAll(ctx, parts); err != nil {
 		return err
 	}

@@ -284,7 +284,8 @@ func prepareStatements(ctx context.Context, conn *pgx.Conn, member *share) error
 	})
 }
 
-// exclusion keeps a sink out of shared transactions for a while. It is safe for concurrent use.
+// exclusion keeps a sink out of an optimization, such as shared transactions, for a while. It is safe for concurrent
+// use.
 type exclusion struct {
 	mu       sync.Mutex
 	until    time.Time     // when the exclusion ends

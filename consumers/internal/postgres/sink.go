@@ -34,6 +34,10 @@ type Sink struct {
 	schema string
 	// exclusion keeps the sink out of shared transactions after it was slow or has failed.
 	exclusion exclusion
+	// held is shared by all sessions of a read model that is not parallel.
+	held holding
+	// holdingPause keeps the sink from holding batches after that has failed.
+	holdingPause exclusion
 }
 
 var _ runner.JointSink = (*Sink)(nil)
@@ -50,7 +54,11 @@ func (s *Store) Sink(m readmodel.ReadModel, version int) (*Sink, error) {
 // Open takes over a partition by reading its checkpoint. If the version was retired or dropped, the error wraps
 // event.ErrUnavailable. The runner then keeps retrying until the rebuild.Driver notices the change and stops it.
 func (s *Sink) Open(ctx context.Context, p readmodel.Partition) (runner.Session, error) {
-	session := &session{sink: s, partition: p}
+	session := &session{sink: s, partition: p, held: &s.held}
+	if readmodel.IsParallel(s.model) {
+		session.held = &holding{}
+	}
+
 	var state string
 	var topic *[16]byte
 	var next, command *int64
@@ -108,6 +116,8 @@ type session struct {
 	checkpoint readmodel.Checkpoint
 	// found reports whether the database contains a checkpoint for the partition.
 	found bool
+	// held has the batches that the session has accepted, but not stored yet.
+	held *holding
 }
 
 // key returns the primary key of the partition's checkpoint.
@@ -121,8 +131,11 @@ func (s *session) key() []any {
 // Checkpoint implements runner.Session.
 func (s *session) Checkpoint() (readmodel.Checkpoint, bool) { return s.checkpoint, s.found }
 
-// Close implements runner.Session. It does nothing, because a session holds no connection.
-func (s *session) Close() error { return nil }
+// Close implements runner.Session. The next owner of the partition repeats the batches that were held.
+func (s *session) Close() error {
+	s.held.leave(s)
+	return nil
+}
 
 // DeadLetters returns the partition's dead letters, including the dropped ones that still permit a gap.
 func (s *session) DeadLetters(ctx context.Context) ([]readmodel.DeadLetter, error) {
@@ -152,6 +165,10 @@ func (s *session) Apply(ctx context.Context, b *readmodel.Batch) error {
 // transaction, which other sinks may share.
 func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	merged := runner.Merge(steps)
+	if isHeld, err := s.hold(ctx, steps, merged); isHeld || err != nil {
+		return err
+	}
+
 	own := s.newShare(ctx, steps, merged)
 	committed := own != nil && s.store.groupCommit.commit(own)
 	if !committed {

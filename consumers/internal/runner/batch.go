@@ -61,6 +61,7 @@ func (w *worker) draftRecords(records []*kgo.Record) {
 		return
 	}
 
+	batch.HasBacklog = exact && w.hasBacklogAfter(batch.To.Next)
 	w.becomeDrafted()
 }
 

@@ -248,6 +248,12 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 		return nil, 0
 	}
 
+	eachWindow(windows, func(i int) {
+		if !slices.Contains(withoutKeys, available[i]) {
+			available[i].draftRecords(windows[i].records)
+		}
+	})
+
 	var withoutBatch []*worker
 	for i, next := range windows {
 		w := available[i]
@@ -256,7 +262,6 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 			continue
 		}
 
-		w.draftRecords(next.records)
 		if w.state.phase == phaseDrafted {
 			drafted = append(drafted, w)
 			continue

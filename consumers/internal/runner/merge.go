@@ -49,11 +49,11 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 	newest := make([]time.Time, len(workers)) // the latest time in each window
 	queuedThrough := endOfTime                // every partition of events has queued an event at or after this time
 	haltTime := endOfTime                     // a partition will halt here, so no later event may be applied
+	eachWindow(windows, func(i int) { windows[i].peekAll(workers[i].reader) })
 	for i, w := range workers {
-		for _, rec := range windows[i].records {
-			eventTime, verdict := w.reader.peek(rec)
-			newest[i] = later(newest[i], eventTime)
-			if verdict == verdictHalt {
+		for _, peeked := range windows[i].peeked {
+			newest[i] = later(newest[i], peeked.at)
+			if peeked.verdict == verdictHalt {
 				haltTime = earlier(haltTime, newest[i])
 			}
 		}
@@ -64,7 +64,7 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 	}
 
 	hasAllPartitions := l.hasAllPartitions(workers)
-	if hasAllPartitions && l.watermark.needsRefresh(workers, windows, queuedThrough) {
+	if hasAllPartitions && l.watermark.needsRefresh(windows, queuedThrough) {
 		l.refreshWatermark(workers[0], slices.MaxFunc(newest, time.Time.Compare))
 	}
 
@@ -93,9 +93,9 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 	for i, w := range workers {
 		inTransaction := false // once an event of a transaction may be applied, its other events follow
 		for n, rec := range windows[i].records {
-			eventTime, verdict := w.reader.peek(rec)
-			isWanted := verdict != verdictSkip
-			if isWanted && !inTransaction && mustWait(rec, eventTime) {
+			peeked := windows[i].peeked[n]
+			isWanted := peeked.verdict != verdictSkip
+			if isWanted && !inTransaction && mustWait(rec, peeked.at) {
 				windows[i].records = windows[i].records[:n]
 				break
 			}
@@ -115,15 +115,14 @@ func (m *watermark) covers(rec *kgo.Record, eventTime time.Time) bool {
 
 // needsRefresh reports whether there are queued events, and none of them can be applied with the current ends. Ends are
 // not refreshed earlier, because in a busy log the lane would never reach the latest ends.
-func (m *watermark) needsRefresh(workers []*worker, windows []window, queuedThrough time.Time) bool {
+func (m *watermark) needsRefresh(windows []window, queuedThrough time.Time) bool {
 	anyWaiting := false
-	for i, w := range workers {
-		for _, rec := range windows[i].records {
-			eventTime, verdict := w.reader.peek(rec)
-			if verdict == verdictSkip {
+	for _, next := range windows {
+		for n, peeked := range next.peeked {
+			if peeked.verdict == verdictSkip {
 				continue
 			}
-			if !eventTime.After(queuedThrough) || m.covers(rec, eventTime) {
+			if !peeked.at.After(queuedThrough) || m.covers(next.records[n], peeked.at) {
 				return false
 			}
 

@@ -218,11 +218,11 @@ func (w *worker) isFilling() bool {
 	return w.mu.status.State == Live && hasBacklog && hasRoom && len(w.mu.queue) < w.batchLimit
 }
 
-// window is the beginning of a queue, limited to the size of a batch.
-type window struct {
-	records []*kgo.Record
-	// through is the offset up to which the window is complete. The partition has no other unread records before it.
-	through int64
+// hasBacklogAfter reports whether the log has at least a further full batch from an offset on.
+func (w *worker) hasBacklogAfter(offset int64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.status.End-offset >= int64(w.runner.cfg.BatchRecords)
 }
 
 // peek returns the records for the next batch. They stay in the queue until they are consumed.

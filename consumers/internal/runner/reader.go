@@ -2,6 +2,7 @@ package runner
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,16 +48,17 @@ type reader struct {
 	// events, by offset (see lane.decrypt).
 	canDecrypt  bool
 	clearBodies map[int64]clearBody
-	// wants contains the event types to apply. If it is nil, all types are applied.
-	wants map[string]bool
+	// verdicts contains the verdicts for the registered and the wanted event types, and otherVerdict that for others.
+	verdicts     map[string]verdict
+	otherVerdict verdict
+	// wantsAllTypes is true if Config.Wants has no types for the partition.
+	wantsAllTypes bool
 	// filter is Config.Filter, and may be nil.
 	filter func(*event.Envelope) bool
 	// allOutcomes is Config.AllOutcomes.
 	allOutcomes bool
 	// wantsOutcome is Config.WantsOutcome, and may be nil.
 	wantsOutcome func(*wire.Outcome) bool
-	// registered contains the event types that the aggregate type can decode.
-	registered map[string]bool
 	// names caches strings that occur in many records, to save allocations.
 	names record.Names
 }
@@ -65,22 +67,19 @@ func newReader(cfg *Config, p readmodel.Partition) *reader {
 	aggregate := cfg.Aggregates[p.Aggregate]
 	r := &reader{
 		partition: p, aggregate: aggregate, raw: cfg.Raw, filter: cfg.Filter,
-		allOutcomes: cfg.AllOutcomes, wantsOutcome: cfg.WantsOutcome, registered: map[string]bool{},
+		allOutcomes: cfg.AllOutcomes, wantsOutcome: cfg.WantsOutcome,
 	}
 	r.canDecrypt = cfg.Cipher != nil
 	r.ownsBodies = cfg.OwnsBodies
 	r.withoutPersonalData = cfg.WithoutPersonalData
-	for _, typ := range aggregate.Events {
-		r.registered[typ] = true
+	wants := cfg.Wants[p.Aggregate]
+	r.wantsAllTypes = len(wants) == 0
+	r.verdicts = map[string]verdict{}
+	for _, typ := range slices.Concat(aggregate.Events, wants) {
+		r.verdicts[typ] = r.judge(slices.Contains(aggregate.Events, typ), slices.Contains(wants, typ))
 	}
 
-	if wants := cfg.Wants[p.Aggregate]; len(wants) > 0 {
-		r.wants = map[string]bool{}
-		for _, typ := range wants {
-			r.wants[typ] = true
-		}
-	}
-
+	r.otherVerdict = r.judge(false, false)
 	return r
 }
 
@@ -96,7 +95,7 @@ func (r *reader) parseEnvelope(rec *kgo.Record, envelope *event.Envelope) (verdi
 	}
 
 	// A filter that accompanies a list of types was derived from the types that this release knows.
-	mayFilter := r.filter != nil && (typeVerdict != verdictHalt || r.wants == nil)
+	mayFilter := r.filter != nil && (typeVerdict != verdictHalt || r.wantsAllTypes)
 	switch {
 	case typeVerdict == verdictSkip, mayFilter && !r.filter(envelope):
 		return verdictSkip, nil
@@ -139,17 +138,25 @@ func (r *reader) lacksCipherFor(body []byte) bool {
 	return !r.raw && !r.withoutPersonalData && !r.canDecrypt && personal.IsEncrypted(body)
 }
 
-// verdictForType returns the verdict for an event type. An unknown type is never skipped: the release that has written
-// the event may handle it, for example as the successor of a wanted type.
-func (r *reader) verdictForType(typ string) verdict {
+// judge returns the verdict for an event type. An unknown type is never skipped: the release that has written the event
+// may handle it, for example as the successor of a wanted type.
+func (r *reader) judge(isRegistered, isWanted bool) verdict {
 	switch {
-	case !r.raw && !r.registered[typ]:
+	case !r.raw && !isRegistered:
 		return verdictHalt
-	case r.wants != nil && !r.wants[typ]:
+	case !r.wantsAllTypes && !isWanted:
 		return verdictSkip
 	}
 
 	return verdictApply
+}
+
+func (r *reader) verdictForType(typ string) verdict {
+	if known, ok := r.verdicts[typ]; ok {
+		return known
+	}
+
+	return r.otherVerdict
 }
 
 // decodeBody decodes the event's body, unless the projection is raw.

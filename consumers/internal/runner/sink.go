@@ -100,7 +100,8 @@ type Session interface {
 	DeadLetters(ctx context.Context) ([]readmodel.DeadLetter, error)
 	// Apply stores the batch. Apply need not wait for the disk, so a crash of the store may undo the batch together
 	// with its checkpoint. The exception is a batch in which From equals To and CompareOnly is false: it makes itself
-	// and all earlier batches durable.
+	// and all earlier batches durable. A batch with HasBacklog may even stay in the memory of the process. If it is
+	// lost there, a later call fails with wire.ErrFenced.
 	//
 	// After an error, either nothing has been stored, or a repetition corrects the partial result. The error is one of
 	// the following:

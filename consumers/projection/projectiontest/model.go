@@ -1,4 +1,5 @@
-// Package projectiontest tests custom projections. Each test has its own PostgreSQL server, and needs no Kafka.
+// Package projectiontest tests custom projections and tables. Each test has its own PostgreSQL server, and needs no
+// Kafka.
 //
 //	projectiontest.Given(t, desk.OpenTickets).
 //		When("t-1", &ticketv1.Opened{Customer: "ada"}).
@@ -21,10 +22,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/internal/custom"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/internal/tables"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/tenancy"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/consumers/table"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/devserver/pgserver"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 	"github.com/cqrsflow/cqrsflow/internal/model/personal"
@@ -54,6 +58,17 @@ var partition = readmodel.Partition{Aggregate: "test", Source: readmodel.Events,
 func Given(t testing.TB, spec projection.Spec) *Model {
 	t.Helper()
 	return start(t, modelOf(t, spec))
+}
+
+// GivenTable is like [Given], but for a table. [Model.Then] reads it from the view with its name.
+func GivenTable[R proto.Message](t testing.TB, of table.Table[R]) *Model {
+	t.Helper()
+	_, model, err := tables.New(hidden.Get(of), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	return start(t, model)
 }
 
 func modelOf(t testing.TB, spec projection.Spec) readmodel.ReadModel {

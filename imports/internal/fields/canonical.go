@@ -28,12 +28,28 @@ func (m *Mapping) Canonical(column string) func(*table.Row) string {
 		return nil
 	case field.Message() != nil && field.Message().FullName() == "google.protobuf.Timestamp":
 		return func(row *table.Row) string { return CanonicalTime(row, column) }
+	case field.Message() != nil && field.Message().FullName() == dateMessage:
+		return unlessObject(column, func(row *table.Row) string { return row.Time(column).Format(time.DateOnly) })
+	case field.Message() != nil && field.Message().FullName() == decimalMessage:
+		return unlessObject(column, func(row *table.Row) string { return withoutTrailingZeros(row.Decimal(column)) })
 	case kind == protoreflect.StringKind && isDecimal(target.parentIn(m.message.New()), field):
 		return func(row *table.Row) string { return withoutTrailingZeros(parse(row, column).String()) }
 	case field.Message() != nil || kind == protoreflect.StringKind || kind == protoreflect.BytesKind:
 		return nil
 	default:
 		return func(row *table.Row) string { return spell(parse(row, column)) }
+	}
+}
+
+// unlessObject leaves a cell that has the JSON of a message as it is.
+func unlessObject(column string, canonical func(*table.Row) string) func(*table.Row) string {
+	return func(row *table.Row) string {
+		text := row.Text(column)
+		if isContainer(text) {
+			return text
+		}
+
+		return canonical(row)
 	}
 }
 

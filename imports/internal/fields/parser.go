@@ -14,6 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
 )
 
+const dateMessage, decimalMessage = "google.type.Date", "google.type.Decimal"
+
 // parser reads a cell that is not empty. It records a mistake in the row, and may then return an invalid value.
 type parser func(row *table.Row, column string) protoreflect.Value
 
@@ -31,6 +33,13 @@ func newParser(parent protoreflect.Message, field protoreflect.FieldDescriptor, 
 		return decimalParser(parent, field)
 	case message == nil:
 		return scalarParser(field.Kind())
+	case message.FullName() == decimalMessage:
+		parse := wrapperParser(parent, field, func(row *table.Row, column string) protoreflect.Value {
+			return protoreflect.ValueOfString(row.Decimal(column))
+		})
+		return orObject(parent, field, parse)
+	case message.FullName() == dateMessage:
+		return orObject(parent, field, dateParser(parent, field))
 	case !isWellKnown(message):
 		return jsonParser(parent, field, false)
 	}
@@ -48,7 +57,7 @@ func newParser(parent protoreflect.Message, field protoreflect.FieldDescriptor, 
 		})
 	case "BoolValue", "StringValue", "FloatValue", "DoubleValue",
 		"Int32Value", "Int64Value", "UInt32Value", "UInt64Value":
-		return wrapperParser(parent, field)
+		return wrapperParser(parent, field, scalarParser(message.Fields().ByName("value").Kind()))
 	case "BytesValue", "FieldMask":
 		return jsonParser(parent, field, true)
 	default:
@@ -128,12 +137,37 @@ func enumParser(enum protoreflect.EnumDescriptor) parser {
 	}
 }
 
-func wrapperParser(parent protoreflect.Message, field protoreflect.FieldDescriptor) parser {
+// wrapperParser returns the parser for a message whose only field, "value", is read by parse.
+func wrapperParser(parent protoreflect.Message, field protoreflect.FieldDescriptor, parse parser) parser {
 	wrapper, inner := parent.NewField(field).Message().Type(), field.Message().Fields().ByName("value")
-	parse := scalarParser(inner.Kind())
 	return func(row *table.Row, column string) protoreflect.Value {
 		message := wrapper.New()
 		message.Set(inner, parse(row, column))
+		return protoreflect.ValueOfMessage(message)
+	}
+}
+
+// orObject returns a parser that reads a message from its JSON, and any other cell with parse.
+func orObject(parent protoreflect.Message, field protoreflect.FieldDescriptor, parse parser) parser {
+	parseJSON := jsonParser(parent, field, false)
+	return func(row *table.Row, column string) protoreflect.Value {
+		if isContainer(row.Text(column)) {
+			return parseJSON(row, column)
+		}
+
+		return parse(row, column)
+	}
+}
+
+// dateParser takes the day as it is written, whatever the time zone is.
+func dateParser(parent protoreflect.Message, field protoreflect.FieldDescriptor) parser {
+	messageType, fields := parent.NewField(field).Message().Type(), field.Message().Fields()
+	return func(row *table.Row, column string) protoreflect.Value {
+		year, month, day := row.Time(column).Date()
+		message := messageType.New()
+		message.Set(fields.ByName("year"), protoreflect.ValueOfInt32(int32(year)))
+		message.Set(fields.ByName("month"), protoreflect.ValueOfInt32(int32(month)))
+		message.Set(fields.ByName("day"), protoreflect.ValueOfInt32(int32(day)))
 		return protoreflect.ValueOfMessage(message)
 	}
 }

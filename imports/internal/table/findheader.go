@@ -5,6 +5,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/spreadsheet"
 )
 
 // candidate is a line that has been split with one separator, to see whether it is the header.
@@ -45,7 +47,7 @@ func (f *File) findHeader(head, separators string) error {
 	case len(best.missing) == 0:
 		f.separator, f.header = best.separator, newHeader(best.names, best.line)
 		if f.header.reason >= 0 {
-			f.header = newHeader(mapped(best.names, unescapeFormulas), best.line)
+			f.header = newHeader(mapped(best.names, spreadsheet.Unescape), best.line)
 		}
 
 		err = f.skipTitles(head)
@@ -181,8 +183,8 @@ func (f *File) closestLine(head, separators string) (candidate, error) {
 }
 
 func missingIn(names, required []string) []string {
-	keys := mapped(withoutEmpty(names), func(name string) string { return Key(unescapeFormulas(name)) })
+	keys := mapped(withoutEmpty(names), func(name string) string { return Key(spreadsheet.Unescape(name)) })
 	return slices.DeleteFunc(slices.Clone(required), func(column string) bool {
-		return slices.Contains(keys, Key(unescapeFormulas(column)))
+		return slices.Contains(keys, Key(spreadsheet.Unescape(column)))
 	})
 }

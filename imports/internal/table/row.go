@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/spreadsheet"
 )
 
 // Row is a data row. Its accessors record the first mistake, which [Row.Err] returns, and return the zero value for
@@ -63,7 +65,7 @@ func (r *Row) cleanCells() (isEmpty bool) {
 	for i, text := range r.cells {
 		text = strings.TrimSpace(text)
 		if r.header.reason >= 0 {
-			text = unescapeFormulas(text)
+			text = spreadsheet.Unescape(text)
 		}
 
 		if slices.Contains(r.file.opts.Null, text) {

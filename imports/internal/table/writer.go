@@ -5,11 +5,10 @@ import (
 	"encoding/csv"
 	"encoding/json/jsontext"
 	"io"
-	"regexp"
 	"strings"
-)
 
-const byteOrderMark = "\ufeff"
+	"github.com/cqrsflow/cqrsflow/internal/base/spreadsheet"
+)
 
 // Writer writes refused rows in the format of their file, with the further column import_error. [Open] ignores that
 // column, and reads the rows as it has read them in the original.
@@ -22,9 +21,9 @@ type Writer struct {
 // spaces. Call [Writer.Flush] at the end.
 func (f *File) NewWriter(w io.Writer) *Writer {
 	writer := &Writer{out: bufio.NewWriter(w)}
-	// Excel needs the mark to recognize UTF-8. It also overrides the encoding, if that is named again.
+	// The mark also overrides the encoding, if that is named again.
 	if f.header != nil || f.opts.Encoding != nil {
-		_, _ = writer.out.WriteString(byteOrderMark)
+		_, _ = writer.out.WriteString(spreadsheet.ByteOrderMark)
 	}
 	if f.header == nil {
 		return writer
@@ -66,11 +65,11 @@ func (w *Writer) writeCells(h *header, cells []string, reason string) error {
 	record := make([]string, 0, h.width+1)
 	for i, text := range cells[:min(len(cells), h.width)] {
 		if i != h.reason {
-			record = append(record, escapeCell(text, len(record) == 0))
+			record = append(record, spreadsheet.EscapeCell(text, len(record) == 0, isNumber))
 		}
 	}
 
-	return w.csv.Write(append(record, escapeFormulas(strings.TrimSpace(reason))))
+	return w.csv.Write(append(record, spreadsheet.Escape(strings.TrimSpace(reason))))
 }
 
 func (w *Writer) writeObject(row *Row, reason string) error {
@@ -101,34 +100,4 @@ func (w *Writer) writeObject(row *Row, reason string) error {
 func appendString(json []byte, text string) []byte {
 	json, _ = jsontext.AppendQuote(json, text) // It fails only for invalid UTF-8.
 	return json
-}
-
-// escapeCell is escapeFormulas, but keeps a negative number. In the first cell, a spreadsheet that does not split at
-// the file's separator would read the number and the following cells as one formula.
-func escapeCell(text string, isFirst bool) string {
-	if !isFirst && strings.HasPrefix(text, "-") && isNumber(text) && !escapable.MatchString(text[1:]) {
-		return text
-	}
-
-	return escapeFormulas(text)
-}
-
-// A formula can begin at the start of a cell, or after any character at which a spreadsheet may split it.
-const formulaBoundary, formulaStart = `(^|[,;|\t\r\n])`, `([ "']*[-=+@＝＋－＠])`
-
-var (
-	escapable = regexp.MustCompile(formulaBoundary + formulaStart)
-	escaped   = regexp.MustCompile(formulaBoundary + `'` + formulaStart)
-)
-
-// escapeFormulas puts an apostrophe before each text that a spreadsheet could run. One that already looks escaped gets
-// another, so that unescapeFormulas restores every cell.
-func escapeFormulas(text string) string { return escapable.ReplaceAllString(text, "$1'$2") }
-
-func unescapeFormulas(text string) string {
-	if !strings.Contains(text, "'") {
-		return text
-	}
-
-	return escaped.ReplaceAllString(text, "$1$2")
 }

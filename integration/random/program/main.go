@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/consumers/table"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/extras/personaldata"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
@@ -56,7 +57,7 @@ func main() {
 		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), listVersion,
 			cqrsflow.Deadline("closes_at", &bankv1.Close{}, cqrsflow.DueTime)),
 		cqrsflow.Aggregate(cards), cqrsflow.Policies(policies),
-		projection.Part(statements()), cqrsflow.Query(statement),
+		projection.Part(statements()), cqrsflow.Query(statement), table.Part(turnover()),
 		payments(), bonuses(), webhooks(), contacts(), interest(), deposits(), credits(),
 		wrongClock(), shortWindow(),
 	}

@@ -31,9 +31,10 @@ type Catalog struct {
 	Tenants bool
 	// Logs contains one entry for each set of topics: each boundary, and each aggregate type that is in no boundary
 	// (see aggregates.Logs).
-	Logs  []*aggregates.Type
-	Lists []*listing.List
-	// Projections are the PostgreSQL projections other than Lists.
+	Logs   []*aggregates.Type
+	Lists  []*listing.List
+	Tables []*listing.Table
+	// Projections are the PostgreSQL projections other than Lists, including those of Tables.
 	Projections []readmodel.Projection
 	// Indexes are the custom search indexes.
 	Indexes []readmodel.Projection

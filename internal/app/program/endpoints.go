@@ -35,11 +35,15 @@ func (p *Program) FeatureEndpoints() []api.Endpoint {
 	return append(elsewhere, inAPI...)
 }
 
-// queryEndpoints returns the endpoints of the lists and of the custom queries.
+// queryEndpoints returns the endpoints of the lists, the tables and the custom queries.
 func (c *Catalog) queryEndpoints() (all []api.Endpoint) {
 	for _, list := range c.Lists {
 		page, row := queryserver.ListEndpoints(list)
 		all = append(all, page, row)
+	}
+
+	for _, table := range c.Tables {
+		all = append(all, queryserver.TableEndpoint(table))
 	}
 
 	for _, custom := range c.Queries {
@@ -49,7 +53,7 @@ func (c *Catalog) queryEndpoints() (all []api.Endpoint) {
 	return all
 }
 
-// queryPaths returns the paths of the lists and of the custom queries.
+// queryPaths returns the paths of the lists, the tables and the custom queries.
 func (c *Catalog) queryPaths() (paths []string) {
 	for _, endpoint := range c.queryEndpoints() {
 		paths = append(paths, endpoint.Path)

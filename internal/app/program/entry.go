@@ -60,6 +60,7 @@ type Entry struct {
 	Deadlines []Deadline
 
 	Projection *projection.Spec
+	Table      *consumerserver.TableDefinition
 	Reactor    *reactor.Spec
 	Outbound   *consumerserver.Outbound
 	Subscriber *subscriber.Spec

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/imports"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
@@ -35,6 +36,8 @@ func unwrap(p part.Part) unwrapped {
 		return content
 	case projection.Spec:
 		return unwrapped{entry: &Entry{Projection: &content}}
+	case consumerserver.TableDefinition:
+		return unwrapped{entry: &Entry{Table: &content}}
 	case reactor.Spec:
 		return unwrapped{entry: &Entry{Reactor: &content}}
 	case subscriber.Spec:

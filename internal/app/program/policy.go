@@ -102,6 +102,12 @@ func (c *Catalog) NewGuard(policies *policy.Engine, log *slog.Logger) *access.Gu
 		cfg.Policies = policies
 	}
 
+	for _, table := range c.Tables {
+		if table.Tenanted {
+			cfg.TenantQueries = append(cfg.TenantQueries, table.Action())
+		}
+	}
+
 	for _, custom := range c.Queries {
 		if custom.Reads.Tenanted {
 			cfg.TenantQueries = append(cfg.TenantQueries, custom.Action)

@@ -30,10 +30,15 @@ func (r *resolver) addQuery(entry Entry) error {
 
 	// The segments of "/v1/word" are "", "v1" and "word".
 	firstWord := segments[2]
-	isPlural := slices.ContainsFunc(r.catalog.Types, func(t *aggregates.Type) bool { return t.Plural == firstWord })
-	if isPlural || anyPathStartsWith(r.builtinPaths, firstWord) {
+	if r.isFirstWordTaken(firstWord) {
 		return configErrorf("the path %q of a query needs another first word: cqrsflow already uses /v1/%s",
 			resolved.Path, firstWord)
+	}
+
+	for _, table := range r.catalog.Tables {
+		if table.Path() == resolved.Path {
+			return configErrorf("the query %s needs another path: the table %s has this one", resolved.Path, table.Name)
+		}
 	}
 
 	for _, other := range r.catalog.Queries {
@@ -57,6 +62,12 @@ func (r *resolver) addQuery(entry Entry) error {
 
 	r.catalog.Queries = append(r.catalog.Queries, resolved)
 	return nil
+}
+
+// isFirstWordTaken reports whether an aggregate type or the built-in API has the paths that begin with /v1/ and a word.
+func (r *resolver) isFirstWordTaken(word string) bool {
+	isPlural := slices.ContainsFunc(r.catalog.Types, func(t *aggregates.Type) bool { return t.Plural == word })
+	return isPlural || anyPathStartsWith(r.builtinPaths, word)
 }
 
 // anyPathStartsWith reports whether one of the paths begins with /v1/ and the word.

@@ -66,7 +66,7 @@ func resolve(builtins Builtins, types []*aggregates.Type, entries []Entry) (Cata
 
 	// The order matters: queries refer to read models, and routes must not use the paths of queries.
 	steps := []func(Entry) error{
-		r.addList, r.addProjection, r.addIndexes, r.addReactor, r.addOutbound, r.addSubscriber,
+		r.addList, r.addProjection, r.addTable, r.addIndexes, r.addReactor, r.addOutbound, r.addSubscriber,
 		r.addQuery, r.addComposite, r.addRoute, r.addWorker, r.addPrepare, r.addImport,
 	}
 	for _, step := range steps {
@@ -134,6 +134,9 @@ func (r *resolver) addList(entry Entry) error {
 	if entry.List == nil {
 		if entry.Public {
 			return configErrorf("%s have cqrsflow.PublicList, but no list: add cqrsflow.List()", entry.Type.Plural)
+		}
+		if len(entry.Alphabetical) > 0 {
+			return configErrorf("%s have cqrsflow.Alphabetical, but no list: add cqrsflow.List()", entry.Type.Plural)
 		}
 		if entry.Version != nil {
 			return configErrorf("%s have cqrsflow.ListVersion, but no list: add cqrsflow.List()", entry.Type.Plural)
@@ -273,6 +276,29 @@ func (r *resolver) addProjection(entry Entry) error {
 		return err
 	}
 
+	r.catalog.Projections = append(r.catalog.Projections, resolved)
+	return r.reserveModel("this program", resolved.Model)
+}
+
+// addTable checks and adds the entry's table, if there is one.
+func (r *resolver) addTable(entry Entry) error {
+	if entry.Table == nil {
+		return nil
+	}
+
+	table, resolved, err := consumerserver.ResolveTable(*entry.Table, r.catalog.Types)
+	if err != nil {
+		return err
+	}
+
+	if err := r.checkNoPlural(table.Name); err != nil {
+		return err
+	}
+	if r.isFirstWordTaken(strings.TrimPrefix(table.Path(), "/v1/")) {
+		return configErrorf("the table %q needs another name: cqrsflow already uses %s", table.Name, table.Path())
+	}
+
+	r.catalog.Tables = append(r.catalog.Tables, table)
 	r.catalog.Projections = append(r.catalog.Projections, resolved)
 	return r.reserveModel("this program", resolved.Model)
 }

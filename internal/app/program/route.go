@@ -163,6 +163,10 @@ func (r *resolver) checkRouteUnused(route routeapi.Route) error {
 		others = append(others, routeapi.Route{Method: http.MethodGet, Path: query.Path})
 	}
 
+	for _, table := range r.catalog.Tables {
+		others = append(others, routeapi.Route{Method: http.MethodGet, Path: table.Path()})
+	}
+
 	for _, composite := range r.catalog.Composites {
 		others = append(others, routeapi.Route{Method: http.MethodGet, Path: composite.Path})
 	}

@@ -89,7 +89,7 @@ type Bar struct {
 	Class string
 }
 
-// Bars draws horizontal bars. The longest bar takes the whole width. Bars with negative values are empty.
+// Bars draws horizontal bars. The bars span the whole width. Those with negative values extend to the left.
 func Bars(title string, bars []Bar) template.HTML {
 	const (
 		barTop    = 20 // pixels from the top of the row
@@ -98,35 +98,35 @@ func Bars(title string, bars []Bar) template.HTML {
 
 	var chart svg
 	chart.begin(title, len(bars)*rowHeight)
-	longest := maxValue(bars)
+	least, most := rangeOf(bars)
 	for i, bar := range bars {
 		rowTop := float64(i * rowHeight)
-		width := 0.0
-		if longest > 0 {
-			width = bar.Value / longest * 100
+		var left, width float64
+		if most > least {
+			left = (min(bar.Value, 0) - least) / (most - least) * 100
+			width = math.Abs(bar.Value) / (most - least) * 100
 		}
 
 		chart.text(0, rowTop+textBaseline, "plot-text", "start", truncate(bar.Label))
 		chart.text(100, rowTop+textBaseline, "plot-text", "end", bar.Text)
-		chart.rect(0, rowTop+barTop, width, barHeight, strings.TrimSpace("plot-bar "+bar.Class),
+		chart.rect(left, rowTop+barTop, width, barHeight, strings.TrimSpace("plot-bar "+bar.Class),
 			bar.Label+": "+bar.Text)
 	}
 
 	return chart.end()
 }
 
-// maxValue returns the largest value of the bars, but at least 0.
-func maxValue(bars []Bar) (most float64) {
+// rangeOf returns the smallest range that contains 0 and the values of the bars.
+func rangeOf(bars []Bar) (least, most float64) {
 	for _, b := range bars {
-		most = max(most, b.Value)
+		least, most = min(least, b.Value), max(most, b.Value)
 	}
 
-	return most
+	return least, most
 }
 
-// Columns draws vertical columns in the given order, on an axis that begins at 0. The formatTick function formats the
-// labels of that axis, and should return short texts. At most four columns are labelled. Columns with negative values
-// are empty.
+// Columns draws vertical columns in the given order, on an axis that includes 0. The formatTick function formats the
+// labels of that axis, and should return short texts. At most four columns are labelled.
 func Columns(title string, columns []Bar, formatTick func(float64) string) template.HTML {
 	var chart svg
 	const (
@@ -142,9 +142,19 @@ func Columns(title string, columns []Bar, formatTick func(float64) string) templ
 	)
 
 	chart.begin(title, height)
-	ticks := ticksOf(0, maxValue(columns))
-	yOf := func(v float64) float64 { return height - bottom - v/ticks[len(ticks)-1]*(height-bottom-top) }
-	for _, t := range ticks[1:] {
+	least, most := rangeOf(columns)
+	if least == most {
+		most = 1
+	}
+
+	ticks := ticksOf(least, most)
+	low, high := ticks[0], ticks[len(ticks)-1]
+	yOf := func(v float64) float64 { return height - bottom - (v-low)/(high-low)*(height-bottom-top) }
+	for _, t := range ticks {
+		if t == 0 { // The axis is there.
+			continue
+		}
+
 		chart.line(left, yOf(t), 100, yOf(t), "plot-grid")
 		chart.text(left-1, yOf(t)+tickDrop, "plot-faint", "end", formatTick(t))
 	}
@@ -155,14 +165,14 @@ func Columns(title string, columns []Bar, formatTick func(float64) string) templ
 		x := left + float64(i)*width
 		columnTop := yOf(max(column.Value, 0))
 		class := strings.TrimSpace("plot-bar " + column.Class)
-		chart.rect(x+width*gapShare, columnTop, width*barShare, height-bottom-columnTop, class,
+		chart.rect(x+width*gapShare, columnTop, width*barShare, yOf(min(column.Value, 0))-columnTop, class,
 			column.Label+": "+column.Text)
 		if i%labelStep == 0 {
 			chart.text(x+width/2, height-labelMargin, "plot-faint", anchor(x+width/2), truncate(column.Label))
 		}
 	}
 
-	chart.line(left, height-bottom, 100, height-bottom, "plot-axis")
+	chart.line(left, yOf(0), 100, yOf(0), "plot-axis")
 	return chart.end()
 }
 

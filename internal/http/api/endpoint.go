@@ -30,6 +30,8 @@ type Endpoint struct {
 	// Live queries can also be served as server-sent events. The handler must read a single read model, and must call
 	// BeginRead of the query service exactly once before it reads.
 	Live bool
+	// Download is true if the handler can also respond with CSV.
+	Download bool
 	// SelectsTenant is set by AsPublic.
 	SelectsTenant bool
 
@@ -62,6 +64,8 @@ type Endpoint struct {
 	// Of is the aggregate type of the states in the response, and List is the list that they come from, if any.
 	Of   *aggregates.Type
 	List *listing.List
+	// Table is the table whose rows the response has, if any.
+	Table *listing.Table
 	// NoReadModel marks a query that cannot wait for positions.
 	NoReadModel bool
 	// Problems are the codes that the endpoint can return, in addition to those of all endpoints of its kind.

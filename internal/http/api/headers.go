@@ -112,18 +112,25 @@ func notModified(h http.Header, etag string) bool {
 // VersionTag returns the entity tag of a stream's version.
 func VersionTag(v event.Version) string { return `"` + strconv.FormatInt(int64(v), 10) + `"` }
 
-// EventsContentType is the content type of server-sent events.
-const EventsContentType = "text/event-stream"
+// The content types in which a query can respond, in addition to JSON.
+const (
+	// EventsContentType is the content type of server-sent events.
+	EventsContentType = "text/event-stream"
+	CSVContentType    = "text/csv"
+)
 
-// AcceptsEvents reports whether a request is a GET whose Accept header prefers server-sent events to JSON, because they
-// have a higher weight (q), or have the same weight and come first.
-func AcceptsEvents(r *http.Request) bool {
+// AcceptsEvents reports whether a request Prefers server-sent events.
+func AcceptsEvents(r *http.Request) bool { return Prefers(r, EventsContentType) }
+
+// Prefers reports whether a request is a GET whose Accept header prefers a content type to the others that a query can
+// have, because it has a higher weight (q), or has the same weight and comes first.
+func Prefers(r *http.Request, contentType string) bool {
 	if r.Method != http.MethodGet {
 		return false
 	}
 
 	accept := strings.ToLower(strings.Join(r.Header["Accept"], ","))
-	if !strings.Contains(accept, EventsContentType) {
+	if !strings.Contains(accept, contentType) {
 		return false
 	}
 
@@ -136,11 +143,11 @@ func AcceptsEvents(r *http.Request) bool {
 			weight = 1
 		}
 
-		if (typ == EventsContentType || typ == "application/json") && weight > bestWeight {
+		if (typ == EventsContentType || typ == CSVContentType || typ == "application/json") && weight > bestWeight {
 			best = typ
 			bestWeight = weight
 		}
 	}
 
-	return best == EventsContentType
+	return best == contentType
 }

@@ -12,15 +12,25 @@ import (
 
 // StateList is a page of a list.
 type StateList struct {
-	Items   []json.RawMessage  `json:"items" nullable:"false"`
-	Total   *int               `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
-	More    bool               `json:"more,omitempty" doc:"True if there are more matches than total."`
-	Facets  map[string][]Facet `json:"facets,omitempty" doc:"The most frequent values of each requested facet; only on the first page."`
-	Bounded bool               `json:"bounded,omitempty" doc:"True if facets and relevance cover only 10000 of the matches."`
-	Filling bool               `json:"filling,omitempty" doc:"True if the list is still being filled, so that items may be missing or old."`
+	Items      []json.RawMessage  `json:"items" nullable:"false"`
+	Total      *int               `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
+	More       bool               `json:"more,omitempty" doc:"True if there are more matches than total."`
+	Facets     map[string][]Facet `json:"facets,omitempty" doc:"The most frequent values of each requested facet; only on the first page."`
+	Bounded    bool               `json:"bounded,omitempty" doc:"True if facets and relevance cover only 10000 of the matches."`
+	Incomplete bool               `json:"incomplete,omitempty" doc:"True if the search may lack matches: rows have changed their rank since the previous page, or a row is too long to be searched for a phrase."`
+	Filling    bool               `json:"filling,omitempty" doc:"True if the list is still being filled, so that items may be missing or old."`
 	// Highlights is keyed by the stream's ID, and then by the name of the text field.
 	Highlights map[string]map[string][]string `json:"highlights,omitempty" doc:"The passages that contain the search words, by item and field, as HTML. Matches are in <em>, and everything else is escaped."`
 	Cursor     string                         `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
+}
+
+// RowList is a page of a table.
+type RowList struct {
+	Items   []json.RawMessage `json:"items" nullable:"false"`
+	Total   *int              `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
+	More    bool              `json:"more,omitempty" doc:"True if there are more matches than total."`
+	Filling bool              `json:"filling,omitempty" doc:"True if the items are those of another release, so that they may be old."`
+	Cursor  string            `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
 // Facet is one value of a field, with the number of matching streams that have this value.

@@ -130,6 +130,15 @@ func (b *builder) addQuery(e api.Endpoint) {
 			"is the data of each server-sent event."
 	}
 
+	if e.Download {
+		ok.Content[api.CSVContentType] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}}
+		ok.Description += " With `Accept: text/csv`, the response is a file with the rows of all pages."
+	}
+
+	if e.Table != nil {
+		op.Extensions = map[string]any{"x-table": describeTable(e.Table)}
+	}
+
 	op.Responses["200"] = ok
 	op.Responses["304"] = &huma.Response{Description: "An entity tag in If-None-Match is still current."}
 	b.addOperation(op, append(slices.Clip(e.Problems), api.CodeBehind, api.CodeQueryTimeout, api.CodeQueryTooLarge)...)

@@ -230,7 +230,8 @@ func (b *builder) addExamples(op *huma.Operation) {
 	for _, content := range contents {
 		for mediaType, body := range content {
 			lacksExample := body.Example == nil && len(body.Examples) == 0
-			if lacksExample && body.Schema != nil && mediaType != api.EventsContentType {
+			isJSON := mediaType != api.EventsContentType && mediaType != api.CSVContentType
+			if lacksExample && body.Schema != nil && isJSON {
 				body.Example = b.exampleValue(body.Schema)
 			}
 		}

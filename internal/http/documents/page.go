@@ -184,7 +184,7 @@ func statusesOf(op *huma.Operation) []status {
 	for code, response := range op.Responses {
 		entry := status{Code: code, Response: response}
 		for media, content := range response.Content {
-			if media != api.EventsContentType { // a live query has the same schema
+			if media != api.EventsContentType && media != api.CSVContentType { // They have the same data.
 				entry.Media, entry.Schema = media, content.Schema
 			}
 		}

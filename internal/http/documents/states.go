@@ -3,8 +3,10 @@ package documents
 import (
 	"maps"
 	"reflect"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
@@ -26,6 +28,9 @@ func (b *builder) responseSchema(e api.Endpoint, body reflect.Type) *huma.Schema
 		return b.stateSchema(e.Of)
 	case reflect.TypeFor[api.StateList]():
 		return withItems(".List", b.listItemSchema(e.List))
+	case reflect.TypeFor[api.RowList]():
+		items := &huma.Schema{Type: huma.TypeArray, Items: b.message(e.Table.Row, received)}
+		return b.extend(e.Table.Name+".Rows", b.dto(body), "items", items)
 	case reflect.TypeFor[api.StatePage]():
 		return withItems(".List", b.stateSchema(e.Of))
 	case reflect.TypeFor[api.StateAt]():
@@ -37,6 +42,40 @@ func (b *builder) responseSchema(e api.Endpoint, body reflect.Type) *huma.Schema
 	default:
 		return b.dto(body)
 	}
+}
+
+// tableDescription tells the console the order and the meaning of a table's columns, which a schema lacks.
+type tableDescription struct {
+	Name string `json:"name"`
+	// Columns and Key contain names such as "address.city". Numbers are the Columns with single numbers.
+	Columns []string `json:"columns"`
+	Key     []string `json:"key"`
+	Numbers []string `json:"numbers"`
+	// Zeros contains the values of the columns that JSON omits if they are zero.
+	Zeros map[string]string `json:"zeros,omitempty"`
+	// IsOfEvents is true if the key only identifies an event.
+	IsOfEvents bool `json:"ofEvents,omitempty"`
+}
+
+func describeTable(table *listing.Table) tableDescription {
+	described := tableDescription{Name: table.Name, Numbers: []string{}, IsOfEvents: table.DefaultSort != ""}
+	for _, field := range table.Key {
+		described.Key = append(described.Key, field.Name)
+	}
+
+	described.Zeros = map[string]string{}
+	numeric := []listing.Kind{listing.Integer, listing.Float, listing.Money, listing.Decimal}
+	for _, field := range table.Fields {
+		described.Columns = append(described.Columns, field.Name)
+		if zero, _ := field.ValueIn(gjson.Result{}); zero != "" && !field.IsJSON() {
+			described.Zeros[field.Name] = zero
+		}
+		if slices.Contains(numeric, field.Kind) && !field.Repeated {
+			described.Numbers = append(described.Numbers, field.Name)
+		}
+	}
+
+	return described
 }
 
 // listItemSchema returns the schema of a list's item: the state, and the times of the stream's first and latest event.

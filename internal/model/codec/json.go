@@ -30,10 +30,10 @@ func JSON(m proto.Message) ([]byte, error) {
 
 	encoded, err := proto.MarshalOptions{AllowPartial: true}.Marshal(m)
 	if err != nil {
-		return nil, renderingError(m, withoutProtoPrefix(err))
+		return nil, renderingError(m.ProtoReflect().Descriptor(), withoutProtoPrefix(err))
 	}
 
-	return render(m, encoded)
+	return JSONOf(m.ProtoReflect().Descriptor(), encoded)
 }
 
 // JSONFrom is like [JSON] for a caller who has the result of [Marshal] for m.
@@ -42,7 +42,7 @@ func JSONFrom(encoded []byte, m proto.Message) ([]byte, error) {
 		return nil, err
 	}
 
-	return render(m, encoded)
+	return JSONOf(m.ProtoReflect().Descriptor(), encoded)
 }
 
 // checkDepth is needed because the JSON parsers of Go and PostgreSQL also limit the nesting depth.
@@ -54,20 +54,20 @@ func checkDepth(m proto.Message) error {
 	return nil
 }
 
-// render converts the encoding of m to JSON.
-func render(m proto.Message, encoded []byte) ([]byte, error) {
+// JSONOf converts the result of [Marshal] to JSON, without checking the depth. It leaves out unknown fields.
+func JSONOf(message protoreflect.MessageDescriptor, encoded []byte) ([]byte, error) {
 	const usualGrowth, spareBytes = 3, 64
 	buf := make([]byte, 0, min(usualGrowth*len(encoded), len(encoded)+4<<10)+spareBytes)
-	buf, err := jsonLayoutOf(m.ProtoReflect().Descriptor()).appendMessage(buf, encoded)
+	buf, err := jsonLayoutOf(message).appendMessage(buf, encoded)
 	if err != nil {
-		return nil, renderingError(m, err)
+		return nil, renderingError(message, err)
 	}
 
 	return buf, nil
 }
 
-func renderingError(m proto.Message, cause error) error {
-	return fmt.Errorf("%w: render %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(), cause)
+func renderingError(message protoreflect.MessageDescriptor, cause error) error {
+	return fmt.Errorf("%w: render %s: %w", event.ErrInvalid, message.FullName(), cause)
 }
 
 // jsonMember is a field of a message that is set, with the encoding of all its values.

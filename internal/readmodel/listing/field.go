@@ -25,6 +25,10 @@ const (
 	Float
 	Time
 	Money
+	Date
+	Decimal
+	// Other is the kind of a column that can be neither compared nor sorted, such as a map. See ColumnsOf.
+	Other
 )
 
 // Field is a field by which a list can be filtered and, unless it is Repeated, sorted.
@@ -42,9 +46,17 @@ type Field struct {
 	Repeated bool
 	// IgnoreCase reports whether the field is a case-insensitive unique text. Filters then ignore case, too.
 	IgnoreCase bool
+	// Alphabetical reports whether a text is sorted by AlphabeticalKey. Other texts are sorted by their code points.
+	Alphabetical bool
 
-	// path leads from the view of a stream to the field.
+	// path leads from the view of a stream, or from the row of a table, to the field.
 	path path
+	// inTable is true if the value is in the column Column of a Table, and not in the JSON of a list.
+	inTable bool
+	// isKey is true for a part of a Table's key.
+	isKey bool
+	// isAlwaysSet is true for one of TableOptions.AlwaysSet.
+	isAlwaysSet bool
 }
 
 // kindOf returns the Kind of a field, or false if the field cannot be listed.
@@ -66,6 +78,10 @@ func kindOf(field protoreflect.FieldDescriptor) (Kind, bool) {
 			return Time, true
 		case "cqrsflow.type.v1.Money":
 			return Money, true
+		case "google.type.Date":
+			return Date, true
+		case "google.type.Decimal":
+			return Decimal, true
 		}
 
 		return 0, false
@@ -81,9 +97,23 @@ const PrefixLength = 100
 // Prefix returns the SQL expression for the first PrefixLength characters of a text.
 func Prefix(text string) string { return "left(" + text + ", " + strconv.Itoa(PrefixLength) + ")" }
 
+// IsTruncated reports whether SQL has only the Prefix of the field's values.
+func (f Field) IsTruncated() bool { return f.Kind == Text && !f.isKey }
+
+// IsNullable reports whether SQL can be NULL.
+func (f Field) IsNullable() bool {
+	if f.inTable {
+		return f.Schema.HasPresence() && !f.isKey && !f.isAlwaysSet
+	}
+
+	return f.Kind == Time || f.Kind == Date || f.Kind == Decimal
+}
+
 // text returns the SQL expression that reads the field as text from the column state. It is NULL if the field is unset.
-func (f Field) text() string {
-	parts := strings.Split(f.Name, ".")
+func (f Field) text() string { return stateText(f.Name) }
+
+func stateText(name string) string {
+	parts := strings.Split(name, ".")
 	last := len(parts) - 1
 	expression := "state"
 	for _, part := range parts[:last] {
@@ -100,8 +130,12 @@ func (f Field) QuotedColumn() string { return `"` + f.Column + `"` }
 // exactly this expression. cast is the SQL type to which the text form of a value must be cast for a
 // comparison.
 //
-// Unset fields are missing in the JSON, and count as the type's zero value. An unset time is NULL.
+// In a list, unset fields are missing in the JSON, and count as the type's zero value, unless they are IsNullable.
 func (f Field) SQL() (expression, cast string) {
+	if f.inTable {
+		return f.tableSQL()
+	}
+
 	switch f.Kind {
 	case Bool:
 		return "coalesce((" + f.text() + ")::boolean, false)", "boolean"
@@ -115,9 +149,22 @@ func (f Field) SQL() (expression, cast string) {
 		return "coalesce((" + f.text() + ")::double precision, 0)", "double precision"
 	case Time:
 		return f.QuotedColumn(), "timestamptz"
+	case Date:
+		return dateSQL(f.Name), "date"
+	case Decimal:
+		return decimalSQL(f.Name), "numeric"
 	}
 
-	return Prefix(f.UntruncatedSQL()), "text"
+	return Prefix(f.UntruncatedSQL()) + ` COLLATE "C"`, "text" // The order must not depend on the server's locale.
+}
+
+// SortSQL is like SQL, for the expression by which rows are sorted.
+func (f Field) SortSQL() (expression, cast string) {
+	if f.Alphabetical {
+		return f.OrderColumn(), "text"
+	}
+
+	return f.SQL()
 }
 
 // NumberSQL returns the expression for the number of an enum value. word is an expression for the value's JSON form.
@@ -137,6 +184,10 @@ func (f Field) NumberSQL(word string) string {
 // Elements returns the SQL expression for the values of a Repeated field as a JSON array, exactly as the field's index
 // defines it. Unset fields of messages contribute no value.
 func (f Field) Elements() string {
+	if f.inTable {
+		return f.QuotedColumn()
+	}
+
 	return `jsonb_path_query_array(state, 'lax $."` + strings.ReplaceAll(f.Name, ".", `"."`) + `"[*]')`
 }
 
@@ -159,6 +210,10 @@ func (f Field) Values(row gjson.Result, yield func(string)) { f.path.eachInJSON(
 // UntruncatedSQL returns the SQL expression for the full text of a field, whereas Field.SQL truncates the text. For an
 // enum, the expression yields the word of the value.
 func (f Field) UntruncatedSQL() string {
+	if f.inTable {
+		return f.QuotedColumn()
+	}
+
 	unset := ""
 	if f.Kind == Enum {
 		unset = f.Word("0")
@@ -231,13 +286,17 @@ type Param struct {
 //   - for the text "customer": customer
 //   - for the number "total": total, minTotal and maxTotal
 //   - for the time "openedAt": openedFrom and openedTo
+//   - for the date "day": day, dayFrom and dayTo
 func (f Field) Params() []Param {
+	if f.Kind == Other {
+		return nil
+	}
 	if f.Repeated {
 		return []Param{{f.Name, "="}}
 	}
 
 	switch f.Kind {
-	case Integer, Float, Money:
+	case Integer, Float, Money, Decimal:
 		capitalized := strings.ToUpper(f.Name[:1]) + f.Name[1:]
 		return []Param{{f.Name, "="}, {"min" + capitalized, ">="}, {"max" + capitalized, "<="}}
 	case Time:
@@ -247,6 +306,8 @@ func (f Field) Params() []Param {
 		}
 
 		return []Param{{stem + "From", ">="}, {stem + "To", "<="}}
+	case Date:
+		return []Param{{f.Name, "="}, {f.Name + "From", ">="}, {f.Name + "To", "<="}}
 	}
 
 	return []Param{{f.Name, "="}}

@@ -31,6 +31,8 @@ type List struct {
 	SearchFields []SearchField
 	// Deadlines are the fields of Options.Deadlines, in the same order. They belong to the state, not to its view.
 	Deadlines []Field
+	// Alphabetical are the Fields of Options.Alphabetical, sorted by name. Each has a column in the table.
+	Alphabetical []Field
 	// Stored are the times and amounts of the view, which have columns in the table, even if they are not in Fields.
 	Stored []Field
 	// Public is copied from Options.
@@ -46,9 +48,11 @@ type List struct {
 // Options select the fields of a list. A field is named as in JSON or in the schema, with dots for the fields of nested
 // messages: "dueAt", "address.city".
 type Options struct {
-	// List are the fields to filter and sort by: texts, numbers, bools, enums, times and money. Repeated texts, enums
-	// and integers can be filtered by, too.
+	// List are the fields to filter and sort by: texts, numbers, bools, enums, times, dates and money. Repeated
+	// texts, enums and integers can be filtered by, too.
 	List []string
+	// Alphabetical are the texts of List that are sorted as in a dictionary.
+	Alphabetical []string
 	// Search are the text fields to search, the most important first. They may be repeated: "title", "notes.text". Nil
 	// disables search, and an empty slice selects all text fields.
 	Search []string
@@ -85,6 +89,11 @@ func New(typ *aggregates.Type, options Options) (*List, error) {
 
 	list.addStored()
 	if err := list.addFields(options.List); err != nil {
+		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
+	}
+
+	var err error
+	if list.Alphabetical, err = markAlphabetical(list.view, list.Fields, options.Alphabetical); err != nil {
 		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}
 
@@ -209,17 +218,18 @@ func (l *List) AllRowsView() string {
 	return l.Name()
 }
 
+// View returns the descriptor of the message that callers see.
+func (l *List) View() protoreflect.MessageDescriptor { return l.view }
+
 // HasField reports whether the view of a stream has a field with the JSON name.
 func (l *List) HasField(name string) bool { return l.view.Fields().ByJSONName(name) != nil }
 
 // Field returns one of the Fields, which is named as in Options.
 func (l *List) Field(name string) (Field, error) {
-	fieldPath, err := findPath(l.view, name)
+	i, err := findField(l.view, l.Fields, name)
 	if err != nil {
 		return Field{}, err
 	}
-
-	i := slices.IndexFunc(l.Fields, func(field Field) bool { return field.Name == fieldPath.name() })
 	if i < 0 {
 		return Field{}, fmt.Errorf("add %q to the cqrsflow.List of %s", name, l.Type.Plural)
 	}
@@ -249,8 +259,8 @@ func (l *List) newField(name string) (Field, error) {
 	kind, ok := kindOf(fieldPath.last())
 	if !ok {
 		return Field{}, fmt.Errorf("it cannot be filtered or sorted by the field %q: the field must be a string, "+
-			"number, bool, enum, google.protobuf.Timestamp or cqrsflow.type.v1.Money. "+
-			"For another message, name one of its fields, as in \"lines.sku\"", name)
+			"number, bool, enum, google.protobuf.Timestamp, google.type.Date, google.type.Decimal or "+
+			"cqrsflow.type.v1.Money. For another message, name one of its fields, as in \"lines.sku\"", name)
 	}
 
 	repeated := !fieldPath.isSingular()
@@ -264,27 +274,13 @@ func (l *List) newField(name string) (Field, error) {
 
 // fieldAt returns the Field at a path. Its columns get the prefix "state_" if their names are reserved.
 func (l *List) fieldAt(fieldPath path) Field {
-	var columnParts []string
-	for _, step := range fieldPath {
-		columnParts = append(columnParts, strings.ToLower(string(step.Name())))
-	}
-
-	kind, _ := kindOf(fieldPath.last())
-	field := Field{
-		Name:     fieldPath.name(),
-		Kind:     kind,
-		Schema:   fieldPath.last(),
-		Column:   strings.Join(columnParts, "_"),
-		Repeated: !fieldPath.isSingular(),
-		path:     fieldPath,
-	}
-
+	field := fieldPath.field()
 	reserved := slices.Clone(standardColumns)
 	for _, relation := range l.Type.Relations {
 		reserved = append(reserved, relation.Name)
 	}
 
-	if kind.isStored() {
+	if field.Kind.isStored() {
 		reserved = append(reserved, tableColumns...)
 	}
 
@@ -295,12 +291,11 @@ func (l *List) fieldAt(fieldPath path) Field {
 	return field
 }
 
-// FacetNames returns the fields whose values can be counted. Times, floating-point numbers and money are excluded,
-// because their values rarely repeat.
+// FacetNames returns the fields whose values can be counted. The values of the other kinds rarely repeat.
 func (l *List) FacetNames() []string {
 	var names []string
 	for _, field := range l.Fields {
-		if field.Kind != Time && field.Kind != Float && field.Kind != Money {
+		if slices.Contains([]Kind{Text, Enum, Bool, Integer}, field.Kind) {
 			names = append(names, field.Name)
 		}
 	}

@@ -69,6 +69,30 @@ func (p path) name() string {
 	return strings.Join(parts, ".")
 }
 
+// field returns the Field at the path. Its column may still need another name.
+func (p path) field() Field {
+	var columnParts []string
+	for _, step := range p {
+		columnParts = append(columnParts, strings.ToLower(string(step.Name())))
+	}
+
+	kind, _ := kindOf(p.last())
+	return Field{
+		Name:     p.name(),
+		Kind:     kind,
+		Schema:   p.last(),
+		Column:   strings.Join(columnParts, "_"),
+		Repeated: !p.isSingular(),
+		path:     p,
+	}
+}
+
+// findField returns the index of the field of a message that is named as for findPath, or -1 if fields lacks it.
+func findField(message protoreflect.MessageDescriptor, fields []Field, name string) (int, error) {
+	fieldPath, err := findPath(message, name)
+	return slices.IndexFunc(fields, func(field Field) bool { return field.Name == fieldPath.name() }), err
+}
+
 // isSingular reports whether a message has at most one value at the path.
 func (p path) isSingular() bool {
 	return !slices.ContainsFunc(p, protoreflect.FieldDescriptor.IsList)

@@ -1,83 +1,311 @@
 package listing
 
 import (
+	"errors"
 	"fmt"
-	"hash/crc32"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/model/personal"
 )
 
-// layoutVersion is the version of the table layout in package states. Raise it when the tables change.
-const layoutVersion = 13
-
-// maxVersion is the highest List.Version.
-const maxVersion = 999
-
-// SchemaVersion returns a number that grows with the version of the aggregate type and with the version of the list, so
-// that raising either of them rebuilds the rows.
-//
-// The list's version has the last three digits to itself. With a sum, a release that raises one version and lowers the
-// other, as after a rollback, would take the rows of another release for its own.
-func (l *List) SchemaVersion() int {
-	return (layoutVersion+int(l.Type.Version))*(maxVersion+1) + l.Version
+// Table describes the rows of a table (package consumers/table), which are messages with a key. Each field has a
+// column, and can be filtered and sorted. It is immutable.
+type Table struct {
+	Name          string
+	SchemaVersion int
+	// Row describes a row.
+	Row      protoreflect.MessageDescriptor
+	Tenanted bool
+	// Fields are the columns of Row, except for its personal fields.
+	Fields []Field
+	// Key, Indexed and Alphabetical are the Fields that TableOptions names.
+	Key, Indexed, Alphabetical []Field
+	// Relations contains, for each relation, the field with the ID of its user.
+	Relations map[string]Field
+	// DefaultSort is the name of the field that comes before the key in the default order. It may be empty.
+	DefaultSort string
 }
 
-// FieldIndex returns the name and the definition of a field's index. The name depends on the field's name, kind and
-// enum values, so it shows whether another version of the list has the same field.
-func (l *List) FieldIndex(f Field) (name, definition string) {
-	value, _ := f.SQL()
+// TableOptions declare a table. Fields are named as in Options.
+type TableOptions struct {
+	Name                       string
+	SchemaVersion              int
+	Row                        protoreflect.MessageDescriptor
+	Tenanted                   bool
+	Key, Indexed, Alphabetical []string
+	Relations                  map[string]string
+	DefaultSort                string
+	// AlwaysSet names the fields that every row has, although the schema lets them be unset.
+	AlwaysSet []string
+}
+
+// tableName is short enough for the names of all views, and makes a valid path.
+var tableName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,31}$`)
+
+var relationName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+
+// NewTable checks the options. Errors wrap event.ErrConfig.
+func NewTable(options TableOptions) (*Table, error) {
+	t := &Table{
+		Name: options.Name, SchemaVersion: options.SchemaVersion, Row: options.Row, Tenanted: options.Tenanted,
+		DefaultSort: options.DefaultSort, Relations: map[string]Field{},
+	}
+	if err := t.apply(options); err != nil {
+		return nil, fmt.Errorf("%w: the table %q: %w", event.ErrConfig, t.Name, err)
+	}
+
+	return t, nil
+}
+
+func (t *Table) apply(options TableOptions) (err error) {
+	if !tableName.MatchString(t.Name) || strings.HasPrefix(t.Name, "all_") {
+		return errors.New("its name must have at most 32 lower case letters, digits and underscores, and must not " +
+			"begin with all_")
+	}
+
+	if err := t.addFields(); err != nil {
+		return err
+	}
+
+	for i, field := range t.Fields {
+		t.Fields[i].isAlwaysSet = slices.Contains(options.AlwaysSet, field.Name)
+	}
+
+	if t.Alphabetical, err = markAlphabetical(t.Row, t.Fields, options.Alphabetical); err != nil {
+		return err
+	}
+	if err := t.addKey(options.Key); err != nil {
+		return err
+	}
+
+	for _, name := range options.Indexed {
+		field, err := t.find(name)
+		if err != nil {
+			return err
+		}
+
+		t.Indexed = append(t.Indexed, *field)
+	}
+
+	return t.addRelations(options.Relations)
+}
+
+// maxColumnBytes leaves room for the prefix of OrderColumn, because PostgreSQL truncates names of more than 63 bytes.
+const maxColumnBytes = 54
+
+func (t *Table) addFields() error {
+	reserved := []string{"tenant", "tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}
+	for _, field := range ColumnsOf(t.Row) {
+		if slices.ContainsFunc(field.path, personal.Is) { // A table never gets their values.
+			continue
+		}
+
+		field.inTable = true
+		if slices.Contains(reserved, field.Column) {
+			field.Column = "row_" + field.Column
+		}
+
+		if len(field.Column) > maxColumnBytes {
+			return fmt.Errorf("the column %s has more than %d characters", field.Column, maxColumnBytes)
+		}
+		if slices.ContainsFunc(t.Fields, func(other Field) bool { return other.Column == field.Column }) {
+			return columnTakenError(field, field.Column)
+		}
+
+		t.Fields = append(t.Fields, field)
+	}
+
+	return nil
+}
+
+func (t *Table) addKey(names []string) error {
+	if len(names) == 0 {
+		return errors.New("it has no key: name the fields that identify a row with table.Key")
+	}
+
+	for _, name := range names {
+		field, err := t.find(name)
+		if err != nil {
+			return err
+		}
+
+		isExact := slices.Contains([]Kind{Text, Enum, Bool, Integer, Date, Time}, field.Kind)
+		switch {
+		case field.isKey:
+			return fmt.Errorf("its key has the field %q twice", name)
+		case !isExact || field.Repeated || len(field.path) > 1:
+			return fmt.Errorf("the field %q cannot be in its key: it must be a string, an integer, a bool, an enum, a "+
+				"time or a date, and be neither repeated nor nested", name)
+		}
+
+		field.isKey = true
+		t.Key = append(t.Key, *field)
+	}
+
+	return nil
+}
+
+func (t *Table) addRelations(fields map[string]string) error {
+	for _, relation := range slices.Sorted(maps.Keys(fields)) {
+		field, err := t.find(fields[relation])
+		if err != nil {
+			return err
+		}
+		if !relationName.MatchString(relation) {
+			return fmt.Errorf("the name of the relation %q must be lower case letters, digits and underscores",
+				relation)
+		}
+		if field.Kind != Text || field.Repeated {
+			return fmt.Errorf("the relation %q needs a string with the ID of a user, which %q is not",
+				relation, field.Name)
+		}
+
+		t.Relations[relation] = *field
+	}
+
+	return nil
+}
+
+// find returns the element of Fields that is named as in TableOptions.
+func (t *Table) find(name string) (*Field, error) {
+	i, err := findField(t.Row, t.Fields, name)
+	if err != nil {
+		return nil, err
+	}
+	if i < 0 || t.Fields[i].Kind == Other {
+		return nil, fmt.Errorf("the field %q cannot be used: it is personal data, or its values cannot be compared",
+			name)
+	}
+
+	return &t.Fields[i], nil
+}
+
+// Path returns the path of the table's endpoint.
+func (t *Table) Path() string { return "/v1/" + strings.ReplaceAll(t.Name, "_", "-") }
+
+// Action returns the action that policies must permit to read the table.
+func (t *Table) Action() string { return t.Name + ".read" }
+
+// EncodedView returns the name of the SQL view from which the API reads. It has the rows of all tenants, with their
+// messages, the sort keys of Alphabetical fields, the schema version, and the Layout.
+func (t *Table) EncodedView() string { return "all_" + t.Name + "_encoded" }
+
+// The further columns of the EncodedView. No field can have these names.
+const (
+	MessageColumn       = `"encoded row"`
+	SchemaVersionColumn = `"schema version"`
+	LayoutColumn        = `"row layout"`
+)
+
+// LayoutSQL returns an array with the name, the number and the type of each field. Rows of another release can be read
+// if their layout contains this one.
+func (t *Table) LayoutSQL() string {
+	var elements []string
+	for _, field := range t.Fields {
+		element := field.Column
+		for _, step := range field.path {
+			element += fmt.Sprint(" ", step.Number())
+		}
+
+		elements = append(elements, fmt.Sprintf("'%s %s %s'", element, field.Schema.Kind(), field.ColumnType()))
+	}
+
+	slices.Sort(elements)
+	return "ARRAY[" + strings.Join(elements, ", ") + "]"
+}
+
+// Sorts returns the names of the fields by which the rows can be sorted.
+func (t *Table) Sorts() (names []string) {
+	for _, field := range t.Fields {
+		if !field.IsJSON() {
+			names = append(names, field.Name)
+		}
+	}
+
+	return names
+}
+
+// SortTerm is an SQL expression by which the rows of a table are sorted. It is never NULL.
+type SortTerm struct{ Expression, Type string }
+
+// Order returns the terms that sort the rows by the field with a name, if there is one, and then by the key.
+func (t *Table) Order(name string) (terms []SortTerm) {
+	isNamed := func(field Field) bool { return field.Name == name }
+	fields := slices.DeleteFunc(slices.Clone(t.Key), isNamed)
+	if i := slices.IndexFunc(t.Fields, isNamed); i >= 0 {
+		fields = slices.Insert(fields, 0, t.Fields[i])
+	}
+
+	for _, field := range fields {
+		terms = append(terms, field.sortTerms()...)
+	}
+
+	return terms
+}
+
+// sortTerms puts NULL first, as lists do.
+func (f Field) sortTerms() []SortTerm {
+	expression, cast := f.SortSQL()
 	switch {
-	case f.Repeated: // jsonb_path_ops stores hashes, so values of any length fit
-		definition = "states USING gin ((" + f.Elements() + ") jsonb_path_ops) WITH (fastupdate = off)"
-	case f.Kind == Enum: // by word, as in the SQL view
-		definition = l.SortIndex(f.UntruncatedSQL())
-		return IndexName(definition + value), definition
+	case f.isKey && (f.Alphabetical || f.Kind == Enum): // Two keys can have the same place in these orders.
+		return []SortTerm{{expression, cast}, {f.QuotedColumn(), "text"}}
+	case !f.IsNullable():
+		return []SortTerm{{expression, cast}}
+	}
+
+	anyValue := "'0'"
+	if f.Kind == Time || f.Kind == Date {
+		anyValue = "'epoch'"
+	}
+
+	return []SortTerm{
+		{f.QuotedColumn() + " IS NOT NULL", "boolean"},
+		{"coalesce(" + expression + ", " + anyValue + ")", cast},
+	}
+}
+
+// ColumnType returns the SQL type of a table's column.
+func (f Field) ColumnType() string {
+	if f.IsJSON() {
+		return "jsonb"
+	}
+
+	switch f.Kind {
+	case Integer:
+		if kind := f.Schema.Kind(); kind == protoreflect.Uint64Kind || kind == protoreflect.Fixed64Kind {
+			return "numeric"
+		}
+
+		return "bigint"
+	case Bool:
+		return "boolean"
+	case Float:
+		return "double precision"
+	case Money, Decimal:
+		return "numeric"
+	case Time:
+		return "timestamptz"
+	case Date:
+		return "date"
 	default:
-		definition = l.SortIndex(value)
+		return "text"
 	}
-
-	return IndexName(definition), definition
 }
 
-// SupersededIndexes returns the names of the indexes that the tables of release 0.1 have instead of FieldIndex.
-func (l *List) SupersededIndexes(f Field) []string {
-	if f.Kind != Enum || f.Repeated {
-		return nil
+// tableSQL is SQL for a field of a table.
+func (f Field) tableSQL() (expression, cast string) {
+	switch {
+	case f.Kind == Enum:
+		return f.NumberSQL(f.QuotedColumn()), "bigint"
+	case f.IsTruncated():
+		return Prefix(f.QuotedColumn()), "text"
+	default:
+		return f.QuotedColumn(), f.ColumnType()
 	}
-
-	number, _ := f.SQL()
-	return []string{IndexName(l.SortIndex(number)), IndexName(l.LookupIndex(f.UntruncatedSQL()))}
-}
-
-// ColumnIndex returns the definition of the index for a field's column in the SQL view, or "" if FieldIndex serves that
-// column. A text needs it, because a B-tree rejects long texts, and cannot serve both LIKE and the order of a language.
-// A radix tree has neither limit, but cannot sort.
-func (l *List) ColumnIndex(f Field) string {
-	if f.Kind != Text || f.Repeated {
-		return ""
-	}
-
-	return "states USING spgist ((" + f.UntruncatedSQL() + "))"
-}
-
-// SortIndex returns the definition of the index that orders a tenant's rows by an SQL expression.
-func (l *List) SortIndex(expression string) string {
-	if l.Type.Tenanted {
-		return "states (tenant, (" + expression + "), id)"
-	}
-
-	return "states ((" + expression + "), id)"
-}
-
-// LookupIndex is like SortIndex, but does not order the rows that have the same value. PostgreSQL then stores that
-// value only once, so the index has a fraction of the size. A query must sort these rows itself.
-func (l *List) LookupIndex(expression string) string {
-	if l.Type.Tenanted {
-		return "states (tenant, (" + expression + "))"
-	}
-
-	return "states ((" + expression + "))"
-}
-
-// IndexName derives the name of an index from its definition. A changed definition therefore has a new name.
-func IndexName(definition string) string {
-	return fmt.Sprintf("states_%08x", crc32.ChecksumIEEE([]byte(definition)))
 }

@@ -85,6 +85,13 @@ const (
 	maxBytes = 500_000
 )
 
+// MayBeLongSQL is a condition that holds for each row of a list with more than maxWords words, and that needs no
+// access to its texts. IsLongSQL excludes most of the other rows, by the positions of their words.
+var (
+	MayBeLongSQL = fmt.Sprintf("bytes > %d", maxWords)
+	IsLongSQL    = fmt.Sprintf("EXISTS (SELECT FROM unnest(words) WHERE %d < ANY (positions))", maxWords)
+)
+
 // Ranks is the number of ranks, or levels of importance, that search fields can have. A match in a field of the first
 // rank has the most weight.
 const Ranks = 4
@@ -141,7 +148,12 @@ func (l *List) Words(id event.StreamID, source Source, yield func(rank int, term
 
 // Query returns the text form of a tsquery that matches rows with all these words. A query without terms, such as
 // "&", matches nothing.
-func Query(words []fulltext.Word) string {
+func Query(words []fulltext.Word) string { return query(words, true) }
+
+// QueryInAnyOrder is like Query, but also matches the rows that have the terms of a phrase in other places.
+func QueryInAnyOrder(words []fulltext.Word) string { return query(words, false) }
+
+func query(words []fulltext.Word, isOrdered bool) string {
 	if len(words) > 0 && len(words[0].Terms) == 0 { // fulltext.Parse returns such a word only if no word has terms
 		return ""
 	}
@@ -155,13 +167,13 @@ func Query(words []fulltext.Word) string {
 		query.WriteByte('(')
 		for j, term := range word.Terms {
 			switch {
-			case j > 0 && word.Prefix:
+			case j > 0 && (word.Prefix || !isOrdered):
 				query.WriteString(" & ")
 			case j > 0:
 				query.WriteString(" <-> ") // "is followed by"
 			}
 
-			if isPhrase := !word.Prefix && len(word.Terms) > 1; isPhrase {
+			if isPhrase := isOrdered && !word.Prefix && len(word.Terms) > 1; isPhrase {
 				fmt.Fprintf(&query, "('%[1]s' | '%[1]s%[2]s':*)", term, continuation)
 			} else {
 				writeLexeme(&query, term)

@@ -5,5 +5,5 @@ package reads
 type Permitted struct {
 	Commands map[string][]string `json:"commands" doc:"The names of commands, by aggregate type."`
 	Lists    []string            `json:"lists" nullable:"false" doc:"The aggregate types whose list the caller may read."`
-	Queries  []string            `json:"queries" nullable:"false" doc:"The paths of custom queries."`
+	Queries  []string            `json:"queries" nullable:"false" doc:"The paths of tables and custom queries."`
 }

@@ -63,4 +63,6 @@ type Arguments struct {
 	Path map[string]string
 	// Params contains the query parameters.
 	Params map[string]string
+	// IsDownload is copied to query.Request.
+	IsDownload bool
 }

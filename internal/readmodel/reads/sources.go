@@ -20,6 +20,8 @@ type States interface {
 	Get(ctx context.Context, id event.StreamID, scope policy.Scope) (readstore.State, error)
 	// List returns a page of rows.
 	List(ctx context.Context, f readstore.StateFilter) (readstore.Found, error)
+	// Each calls visit for the rows of all pages.
+	Each(ctx context.Context, f readstore.StateFilter, visit func(readstore.State) error) error
 	// StaleRows returns the rows that match a filter, and whose relations may be out of date.
 	StaleRows(ctx context.Context, f readstore.StateFilter) ([]readstore.StaleRow, error)
 }

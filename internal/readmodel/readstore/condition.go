@@ -15,8 +15,9 @@ type Condition struct {
 	Field listing.Field
 	// Compare is =, >=, <= or <. An unset time meets no condition. Other unset fields count as their zero value.
 	Compare string
-	// Values are strings for texts, enums, integers and money, and otherwise of the type float64, bool or time.Time.
-	// With "=", there may be several values, and the field must equal one of them. Otherwise there is exactly one.
+	// Values are strings for texts, enums, integers, decimals, dates and money, and otherwise of the type float64, bool
+	// or time.Time. With "=", there may be several values, and the field must equal one of them. Otherwise there is
+	// exactly one.
 	Values []any
 	// All requires a repeated field to contain all of the Values. Compare must be "=".
 	All bool
@@ -40,6 +41,16 @@ func (c Condition) add(clause *where) {
 		negation := "(" + strings.Join(clause.conditions[first:], " AND ") + ") IS NOT TRUE"
 		clause.conditions = append(clause.conditions[:first], negation)
 	}
+}
+
+// hashParts returns the condition's part of the fingerprint of a cursor.
+func (c Condition) hashParts() []any {
+	parts := append([]any{c.Field.Name, c.Compare, len(c.Values)}, c.Values...)
+	if c.All || c.Negated { // Only then, so that the fingerprints of queries without the flags do not change.
+		parts = append(parts, c.All, c.Negated)
+	}
+
+	return parts
 }
 
 // needsOwnPlan reports whether PostgreSQL can only guess the number of matches without knowing the Values.
@@ -79,7 +90,7 @@ func (c Condition) addComparison(clause *where) {
 	}
 
 	isLong := func(value any) bool { return len(fmt.Sprint(value)) >= listing.PrefixLength }
-	if field.Kind == listing.Text && (c.Compare != "=" || slices.ContainsFunc(c.Values, isLong)) {
+	if field.IsTruncated() && (c.Compare != "=" || slices.ContainsFunc(c.Values, isLong)) {
 		// The index contains only the beginning of the text, so the full text must be compared, too.
 		clause.add(c.comparison(field.UntruncatedSQL(), operands))
 		for i, operand := range operands {

@@ -29,11 +29,13 @@ type cursor struct {
 	Query uint32 `json:"q"`
 	Key   string `json:"k"`
 	ID    string `json:"i"`
+	// Earlier is set in a search by relevance. See Found.CheckEarlier.
+	Earlier uint32 `json:"e,omitempty"`
 }
 
-// maxCursor limits the size of a cursor, in bytes. The key of a search index is JSON within JSON, so each character of
-// a sorted text can take 14 bytes before Base64.
-const maxCursor = 4 << 10
+// maxCursor limits the size of a cursor, in bytes. The key of a search index or a table is JSON within JSON, so each
+// character of a sorted text can take 14 bytes before Base64.
+const maxCursor = 16 << 10
 
 // String returns the text form that callers receive.
 func (c cursor) String() string {
@@ -43,13 +45,12 @@ func (c cursor) String() string {
 
 // parseCursor parses a cursor that String returned for the same query. It returns ErrBadCursor for any other text.
 func parseCursor(text string, queryHash uint32, key sortKey) (cursor, error) {
-	var parsed cursor
 	if len(text) > maxCursor {
-		return parsed, ErrBadCursor
+		return cursor{}, ErrBadCursor
 	}
 
-	data, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || json.Unmarshal(data, &parsed) != nil || parsed.String() != text {
+	parsed := decodeCursor(text)
+	if parsed.String() != text {
 		return parsed, ErrBadCursor
 	}
 	if parsed.Query != queryHash || event.StreamKey(parsed.ID).In("").Check() != nil || !key.isValid(parsed.Key) {
@@ -57,6 +58,13 @@ func parseCursor(text string, queryHash uint32, key sortKey) (cursor, error) {
 	}
 
 	return parsed, nil
+}
+
+// decodeCursor returns the cursor in a text. If the text is none, the result has another text form.
+func decodeCursor(text string) (decoded cursor) {
+	data, _ := base64.RawURLEncoding.DecodeString(text)
+	_ = json.Unmarshal(data, &decoded)
+	return decoded
 }
 
 // fingerprint returns a hash of a query: of the read model, the order and every filter.
@@ -124,7 +132,7 @@ func (k sortKey) isValid(text string) bool {
 
 // These patterns match numbers as PostgreSQL writes them.
 var (
-	numericPattern = regexp.MustCompile(`^-?[0-9]{1,80}([.][0-9]{1,20})?$`)
+	numericPattern = regexp.MustCompile(`^-?[0-9]{1,140}([.][0-9]{1,140})?$`)
 	floatPattern   = regexp.MustCompile(`^(-?[0-9]{1,20}(\.[0-9]{1,20})?(e[-+][0-9]{1,3})?|NaN|-?Infinity)$`)
 )
 

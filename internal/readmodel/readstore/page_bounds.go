@@ -14,9 +14,7 @@ import (
 func (s *States) newestSQL(filter StateFilter, clause *where) string {
 	columns := "id, tenant, created_at"
 	if filter.isRanked() {
-		// The array contains the weights of the four ranks of search fields, from the last rank to the first.
-		words := clause.arg(listing.Query(filter.Words)) + "::tsquery"
-		columns += ", ts_rank('{0.1, 0.2, 0.4, 1}', words, " + words + ") AS relevance"
+		columns += ", " + relevanceSQL(clause.arg(listing.Query(filter.Words))) + " AS relevance"
 	}
 
 	if filter.hasFacets() {
@@ -33,6 +31,12 @@ func (s *States) newestSQL(filter StateFilter, clause *where) string {
 
 	return fmt.Sprintf("WITH newest AS MATERIALIZED (%s%s%d), examined AS NOT MATERIALIZED (TABLE newest LIMIT %d) ",
 		matches, newestFirst, MaxExamined+1, MaxExamined)
+}
+
+// relevanceSQL ranks a row for the result of listing.Query. The array contains the weights of the four ranks of search
+// fields, from the last rank to the first.
+func relevanceSQL(query string) string {
+	return "ts_rank('{0.1, 0.2, 0.4, 1}', words, " + query + "::tsquery)"
 }
 
 // maxUnordered limits the matches that are read through the index of the words, which does not know the newest ones.

@@ -19,6 +19,8 @@ type pageResult struct {
 	// otherVersion is the result of otherSchemaSQL, or 0.
 	otherVersion   int
 	hasDeadLetters bool
+	// earlier is the result of pageStatement.earlier.
+	earlier []string
 }
 
 // stateRow is a row with its sort key, which is a string, a time or nil.
@@ -48,9 +50,9 @@ func (r *pageResult) scan(rows pgx.Rows) error {
 	var row stateRow
 	var matches pgtype.Int8
 	var facets []byte
-	const statusColumns = 2
+	const statusColumns = 3
 	columns := []any{
-		&r.otherVersion, &r.hasDeadLetters,
+		&r.otherVersion, &r.hasDeadLetters, &r.earlier,
 		&row.ID, &row.Tenant, (*int64)(&row.Version), (*[]byte)(&row.JSON), // pgx would parse a json.RawMessage
 		&row.Created, &row.Updated, &row.key, &row.DeadLettered, &matches, &facets,
 	}
@@ -64,6 +66,8 @@ func (r *pageResult) scan(rows pgx.Rows) error {
 			return err
 		}
 
+		const earlierColumn = 2
+		columns[earlierColumn] = nil // Only the first row has the IDs.
 		row.Created = row.Created.UTC()
 		row.Updated = row.Updated.UTC()
 		row.OtherSchema = r.otherVersion != 0

@@ -16,6 +16,8 @@ type pageStatement struct {
 	rows string
 	// matches is the number of matches, and facets is a JSON object. Each is NULL in all rows but at most one.
 	matches, facets string
+	// earlier selects the IDs that precede the page, for Found.CheckEarlier.
+	earlier string
 	// needsOwnPlan is true if the best plan depends on the arguments.
 	needsOwnPlan bool
 	args         []any
@@ -91,6 +93,11 @@ func (s *States) statementFor(r *pageRequest) pageStatement {
 		p.matches = onlyInRow(r.Limit+1, count)
 	}
 
+	if r.isRanked() && r.Cursor != "" {
+		p.earlier = "CASE row_number() OVER () WHEN 1 THEN ARRAY(SELECT id FROM examined AS best WHERE NOT " +
+			r.ranges[0] + ") END"
+	}
+
 	if r.hasFacets() {
 		p.facets = onlyInRow(1, facetsSQL(r.Facets))
 	}
@@ -115,7 +122,9 @@ func (k sortKey) selected() string {
 	switch k.cast {
 	case "":
 		return "NULL"
-	case "timestamptz": // Its text would depend on the settings of the session.
+	case "date": // Its text would depend on the settings of the session.
+		return "to_char(" + k.column + ", 'YYYY-MM-DD')"
+	case "timestamptz": // The same.
 		return k.column
 	default:
 		return "(" + k.column + ")::text"
@@ -150,8 +159,10 @@ func (s *States) rowsSQL(selectList string, r *pageRequest) string {
 // sql returns the whole statement. It has at least one row, so that an empty page also has the status of the list.
 // Rows beyond PageBytes lack their states, so that the server need not load them. The first row always has its state.
 func (p pageStatement) sql(s *States) string {
-	return p.with + `SELECT status.*, page.*
-		FROM (SELECT coalesce((` + s.otherSchema + `), 0), ` + s.hasDeadLetters + ` OFFSET 0) AS status
+	return p.with + `SELECT other_version, has_dead_letters,
+			` + cmp.Or(p.earlier, "NULL::text[]") + `, page.*
+		FROM (SELECT coalesce((` + s.otherSchema + `), 0), ` + s.hasDeadLetters + ` OFFSET 0)
+			AS status (other_version, has_dead_letters)
 		LEFT JOIN (
 			SELECT id, tenant, version,
 				CASE WHEN sum(bytes) OVER so_far <= greatest(bytes, ` + strconv.Itoa(PageBytes) + `) THEN state END,

@@ -76,6 +76,8 @@ type Found struct {
 	Facets map[string][]Facet
 	// Bounded reports whether the facets and the order by relevance cover only MaxExamined of the matches.
 	Bounded bool
+	// Incomplete reports whether a search may lack matches on this page or an earlier one (incomplete.go).
+	Incomplete bool
 	// OtherRelease reports whether the rows are those of another release, which may have stopped updating them.
 	OtherRelease bool
 	// MayBeStale reports whether the list has dead letters or is being rebuilt, so that States.StaleRows may find rows.
@@ -142,8 +144,8 @@ func sortKeysOf(definition *listing.List) map[string]sortKey {
 	}
 	for _, field := range definition.Fields {
 		if !field.Repeated {
-			column, cast := field.SQL()
-			key := sortKey{column: column, cast: cast, isNullable: field.Kind == listing.Time}
+			column, cast := field.SortSQL()
+			key := sortKey{column: column, cast: cast, isNullable: field.IsNullable()}
 			if field.Kind == listing.Enum {
 				key.enum = &field
 			}
@@ -265,8 +267,12 @@ func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
 	}
 
 	found := result.found(filter, request.queryHash)
-	err = s.highlight(ctx, found.Items, filter.Words)
-	return found, err
+	if found.Incomplete, err = s.MayMissPhrases(ctx, tenant, filter); err != nil {
+		return Found{}, err
+	}
+
+	found.CheckEarlier(filter, result.earlier)
+	return found, s.highlight(ctx, found.Items, filter.Words)
 }
 
 // highlight sets the Highlights of the rows.
@@ -320,13 +326,7 @@ func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 	}
 
 	for _, condition := range filter.Where {
-		parts = append(parts, condition.Field.Name, condition.Compare, len(condition.Values))
-		parts = append(parts, condition.Values...)
-		// Add the flags only if one is set, so that the fingerprints of queries without them do not change.
-		if condition.All || condition.Negated {
-			parts = append(parts, condition.All, condition.Negated)
-		}
-
+		parts = append(parts, condition.hashParts()...)
 		condition.add(clause)
 	}
 

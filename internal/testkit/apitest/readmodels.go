@@ -78,6 +78,18 @@ func (r *Rows) List(_ context.Context, f readstore.StateFilter) (readstore.Found
 	return r.Found, r.Err
 }
 
+// Each records the filter, and visits the items of Found.
+func (r *Rows) Each(_ context.Context, f readstore.StateFilter, visit func(readstore.State) error) error {
+	r.Filter = f
+	for _, row := range r.Found.Items {
+		if err := visit(row); err != nil {
+			return err
+		}
+	}
+
+	return r.Err
+}
+
 // StaleRows finds none.
 func (*Rows) StaleRows(context.Context, readstore.StateFilter) ([]readstore.StaleRow, error) {
 	return nil, nil

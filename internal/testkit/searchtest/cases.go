@@ -37,6 +37,7 @@ type NewSide func(t testing.TB, typ *aggregates.Type, options listing.Options) *
 func Run(t *testing.T, newSide NewSide) {
 	t.Run("words", func(t *testing.T) { findWords(t, articles(t, newSide)) })
 	t.Run("phrases", func(t *testing.T) { findPhrases(t, articles(t, newSide)) })
+	t.Run("missed matches", func(t *testing.T) { reportMissedMatches(t, articles(t, newSide)) })
 	t.Run("unset times", func(t *testing.T) { sortUnsetTimes(t, articles(t, newSide)) })
 	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, newSide)) })
 	t.Run("pages", func(t *testing.T) {

@@ -18,9 +18,13 @@ func (h *Handler) runCustomQuery(call *api.Call, custom service.CustomQuery) err
 		return err
 	}
 
-	args := reads.Arguments{Path: call.Vars, Params: map[string]string{}}
+	args := reads.Arguments{Path: call.Vars, Params: map[string]string{}, IsDownload: isDownload(call)}
 	for name := range call.Params.Values {
 		args.Params[name] = call.Params.Values.Get(name)
+	}
+
+	if args.IsDownload {
+		return h.downloadCustomQuery(call, req, custom, args)
 	}
 
 	result, err := h.service.RunCustomQuery(call.Request.Context(), req, custom, args)
@@ -29,6 +33,25 @@ func (h *Handler) runCustomQuery(call *api.Call, custom service.CustomQuery) err
 	}
 
 	return call.WriteTagged("", result)
+}
+
+// downloadCustomQuery responds with the rows of a custom query as CSV.
+func (h *Handler) downloadCustomQuery(
+	call *api.Call, req reads.Request, custom service.CustomQuery, args reads.Arguments,
+) error {
+	source, hasRows := rowSourceOf(custom.Type)
+	if !hasRows {
+		return api.NewProblem(api.CodeNotAcceptable, "The response has several arrays, so it cannot be one CSV file.")
+	}
+
+	return h.download(call, api.IDOfPath(custom.Path), func(file *csvFile) error {
+		result, err := h.service.RunCustomQuery(call.Request.Context(), req, custom, args)
+		if err != nil {
+			return customQueryError(wire.OneCategory(err))
+		}
+
+		return source.write(file, result)
+	})
 }
 
 // customQueryError turns a custom query's error about its input into a 400. The response contains the error's text,

@@ -77,6 +77,7 @@ func ListEndpoints(list *listing.List) (page, row api.Endpoint) {
 	page.ID = "list_" + typ.Name
 	page.Summary = "List " + typ.Plural
 	page.Responses = api.Returns[api.StateList]()
+	page.Download = true
 
 	row = common
 	row.Path += "/{id}"
@@ -100,6 +101,7 @@ func CustomEndpoint(custom service.Operation, model readstore.Model) api.Endpoin
 		ID:     "own_" + api.IDOfPath(custom.Path), Tag: api.TagOfPath(custom.Path), Summary: custom.Summary,
 		Responses: []api.Body{{Status: http.StatusOK, Type: custom.Type}}, Problems: []string{api.CodeNotFound},
 	}
+	_, endpoint.Download = rowSourceOf(custom.Type)
 	if custom.Public {
 		return endpoint.AsPublic(model.Tenanted)
 	}
@@ -107,17 +109,23 @@ func CustomEndpoint(custom service.Operation, model readstore.Model) api.Endpoin
 	return endpoint
 }
 
-// Routes returns the routes of the service's lists and custom queries, of composite routes, and of the history.
+// Routes returns the routes of the service's lists, tables and custom queries, of composite routes, and of the history.
 func (h *Handler) Routes() (routes []api.Route) {
 	add := func(endpoint api.Endpoint, handle func(*api.Call) error) {
 		routes = append(routes, api.Route{Endpoint: endpoint, Handle: handle})
 	}
 	for _, list := range h.service.Lists() {
 		page, row := ListEndpoints(list.List)
-		add(page, func(call *api.Call) error { return h.listRows(call, list) })
+		filters := filtersOf(list.Fields)
+		add(page, func(call *api.Call) error { return h.listRows(call, list, filters) })
 		add(row, func(call *api.Call) error {
 			return ofOneStream(call, list.Watcher, func(call *api.Call) error { return h.getRow(call, list) })
 		})
+	}
+
+	for _, table := range h.service.Tables() {
+		filters := filtersOf(table.Fields)
+		add(TableEndpoint(table.Table), func(call *api.Call) error { return h.listTableRows(call, table, filters) })
 	}
 
 	for _, custom := range h.service.CustomQueries() {

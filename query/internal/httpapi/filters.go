@@ -16,9 +16,28 @@ import (
 
 // filterParam is a query parameter that filters a list by a field.
 type filterParam struct {
+	field    listing.Field
 	name     string
 	operator readoptions.Operator
 	negated  bool
+}
+
+// filtersOf returns the parameters that filter by some fields. All fields of a table have parameters, so a name may be
+// taken, and that parameter is then left out.
+func filtersOf(fields []listing.Field) (filters []filterParam) {
+	isTaken := map[string]bool{"sort": true, "limit": true, "cursor": true}
+	for _, field := range fields {
+		for _, filter := range filterParams(field) {
+			if !isTaken[filter.name] {
+				filter.field = field
+				filters = append(filters, filter)
+			}
+
+			isTaken[filter.name] = true
+		}
+	}
+
+	return filters
 }
 
 // filterParams returns the parameters that filter by a field. The suffixes .not and .all look like the names of nested
@@ -49,23 +68,21 @@ func (f filterParam) takesSeveralValues() bool {
 	return f.operator == readoptions.OpIn || f.operator == readoptions.OpAllOf
 }
 
-// readConditions reads the parameters that filter a list.
-func readConditions(list service.List, params *api.Params) []readstore.Condition {
+// readConditions reads the parameters that filter a list or a table.
+func readConditions(filters []filterParam, params *api.Params) []readstore.Condition {
 	var conditions []readstore.Condition
-	for _, field := range list.Fields {
-		for _, filter := range filterParams(field) {
-			if !params.Has(filter.name) {
-				continue
-			}
-
-			condition, err := filter.condition(field, params.Values[filter.name])
-			if err != nil {
-				params.Fail(filter.name, err.Error())
-				return nil
-			}
-
-			conditions = append(conditions, condition)
+	for _, filter := range filters {
+		if !params.Has(filter.name) {
+			continue
 		}
+
+		condition, err := filter.condition(params.Values[filter.name])
+		if err != nil {
+			params.Fail(filter.name, err.Error())
+			return nil
+		}
+
+		conditions = append(conditions, condition)
 	}
 
 	return conditions
@@ -73,7 +90,8 @@ func readConditions(list service.List, params *api.Params) []readstore.Condition
 
 // condition converts the values of the parameter into a condition on the field. Its errors explain mistakes that are
 // common in query strings.
-func (f filterParam) condition(field listing.Field, values []string) (readstore.Condition, error) {
+func (f filterParam) condition(values []string) (readstore.Condition, error) {
+	field := f.field
 	hasComma := slices.ContainsFunc(values, func(value string) bool { return strings.Contains(value, ",") })
 	if hasComma && field.Kind != listing.Text && f.takesSeveralValues() {
 		return readstore.Condition{}, fmt.Errorf(
@@ -90,7 +108,8 @@ func (f filterParam) condition(field listing.Field, values []string) (readstore.
 }
 
 // describe returns the parameter as the route accepts it and as the OpenAPI document describes it.
-func (f filterParam) describe(field listing.Field) api.Param {
+func (f filterParam) describe() api.Param {
+	field := f.field
 	var comparison string
 	switch {
 	case f.negated:
@@ -117,6 +136,10 @@ func (f filterParam) describe(field listing.Field) api.Param {
 		out.Schema = huma.Schema{Type: huma.TypeNumber}
 	case listing.Money:
 		out.Description += " An amount, such as 11.77; currencies are not converted."
+	case listing.Decimal:
+		out.Description += " A number, such as -20.50."
+	case listing.Date:
+		out.Schema = huma.Schema{Type: huma.TypeString, Format: "date"}
 	case listing.Time:
 		out.Description += api.TimeFilterNote
 	}

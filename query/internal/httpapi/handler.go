@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
@@ -29,10 +30,11 @@ type Config struct {
 
 // Handler has one method for each operation. It is safe for concurrent use.
 type Handler struct {
-	cfg     Config
-	guard   *access.Guard
-	service *service.Service
-	trials  trials
+	cfg       Config
+	guard     *access.Guard
+	service   *service.Service
+	trials    trials
+	downloads *share.Pool
 }
 
 // New returns a Handler.
@@ -41,5 +43,5 @@ func New(cfg Config, guard *access.Guard, service *service.Service) *Handler {
 		cfg.Now = time.Now
 	}
 
-	return &Handler{cfg: cfg, guard: guard, service: service}
+	return &Handler{cfg: cfg, guard: guard, service: service, downloads: share.NewPool(maxDownloads)}
 }

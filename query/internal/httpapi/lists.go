@@ -1,7 +1,13 @@
 package httpapi
 
 import (
+	"slices"
+	"strconv"
+
+	"github.com/tidwall/gjson"
+
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 	"github.com/cqrsflow/cqrsflow/query/internal/service"
@@ -23,10 +29,10 @@ func (h *Handler) getRow(call *api.Call, list service.List) error {
 	return call.WriteEncoded(api.VersionTag(row.Version), append(appendItem(nil, list, row), '\n'))
 }
 
-// listRows is GET /v1/{aggregates}.
-func (h *Handler) listRows(call *api.Call, list service.List) error {
+// listRows is GET /v1/{aggregates}. filters is the result of filtersOf for the list.
+func (h *Handler) listRows(call *api.Call, list service.List, filters []filterParam) error {
 	listQuery := reads.ListQuery{
-		Where:  readConditions(list, call.Params),
+		Where:  readConditions(filters, call.Params),
 		Sort:   call.Params.Text("sort"),
 		Limit:  call.Params.Limit(),
 		Cursor: call.Params.Cursor(),
@@ -40,12 +46,18 @@ func (h *Handler) listRows(call *api.Call, list service.List) error {
 		return err
 	}
 
+	if isDownload(call) {
+		return h.downloadList(call, req, list, listQuery)
+	}
+
 	rows, err := h.service.Rows(call.Request.Context(), req, list, listQuery)
 	if err != nil {
 		return err
 	}
 
-	page := api.StateList{Cursor: rows.Cursor, Bounded: rows.Bounded, Filling: rows.Filling}
+	page := api.StateList{
+		Cursor: rows.Cursor, Bounded: rows.Bounded, Incomplete: rows.Incomplete, Filling: rows.Filling,
+	}
 	// Only the first page contains the total and the facets.
 	if call.Params.Values.Get("cursor") == "" {
 		page.Total = &rows.Total
@@ -69,6 +81,30 @@ func (h *Handler) listRows(call *api.Call, list service.List) error {
 	}
 
 	return call.WriteEncoded("", encoded)
+}
+
+// downloadList responds with all rows as CSV. The columns are the members of an item in JSON.
+func (h *Handler) downloadList(call *api.Call, req reads.Request, list service.List, listQuery reads.ListQuery) error {
+	columns := listing.ColumnsOf(list.View())
+	times := slices.DeleteFunc([]string{listing.CreatedAt, listing.UpdatedAt}, list.HasField)
+	return h.downloadPages(call, list.Type.Plural, func(file *csvFile) error {
+		if err := file.add(slices.Concat([]string{"id", "version"}, columnNames(columns), times)); err != nil {
+			return err
+		}
+
+		return h.service.EachRow(call.Request.Context(), req, list, listQuery, func(row readstore.State) error {
+			cells := []string{row.ID, strconv.FormatInt(int64(row.Version), 10)}
+			cells = appendCells(cells, columns, gjson.ParseBytes(row.JSON))
+			if slices.Contains(times, listing.CreatedAt) {
+				cells = append(cells, api.FormatTime(row.Created))
+			}
+			if slices.Contains(times, listing.UpdatedAt) {
+				cells = append(cells, api.FormatTime(row.Updated))
+			}
+
+			return file.add(cells)
+		})
+	})
 }
 
 // facetsOf converts the facets of a query result into the form of the API. It returns nil if there are none.

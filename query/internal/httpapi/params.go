@@ -62,15 +62,8 @@ func listParams(list *listing.List) []api.Param {
 		out = append(out, api.TextParam("q", description))
 	}
 
-	for _, field := range list.Fields {
-		for _, filter := range filterParams(field) {
-			out = append(out, filter.describe(field))
-		}
-	}
-
-	var sorts []string
-	for _, s := range readstore.Sorts(list) {
-		sorts = append(sorts, s, "-"+s)
+	for _, filter := range filtersOf(list.Fields) {
+		out = append(out, filter.describe())
 	}
 
 	if facets := list.FacetNames(); len(facets) > 0 {
@@ -79,8 +72,17 @@ func listParams(list *listing.List) []api.Param {
 		out = append(out, api.ChoiceParam("facets", description, facets...).Repeated())
 	}
 
-	sortDescription := "The field to sort by. The prefix - sorts in descending order. " +
-		"The default is the best match for a search, and otherwise -" + listing.CreatedAt + "."
-	sortParam := api.ChoiceParam("sort", sortDescription, sorts...)
-	return append(out, sortParam, api.LimitParam, api.CursorParam)
+	defaultOrder := "the best match for a search, and otherwise -" + listing.CreatedAt
+	return append(out, sortParam(readstore.Sorts(list), defaultOrder), api.LimitParam, api.CursorParam)
+}
+
+// sortParam returns the parameter that sorts by one of some fields.
+func sortParam(fields []string, defaultOrder string) api.Param {
+	var choices []string
+	for _, name := range fields {
+		choices = append(choices, name, "-"+name)
+	}
+
+	description := "The field to sort by. The prefix - sorts in descending order. The default is " + defaultOrder + "."
+	return api.ChoiceParam("sort", description, choices...)
 }

@@ -73,10 +73,11 @@ func (s *Service) RunCustomQuery(
 	ctx context.Context, req reads.Request, custom CustomQuery, args reads.Arguments,
 ) (_ any, err error) {
 	input := &query.Request{
-		Path:      maps.Clone(args.Path),
-		Params:    url.Values{},
-		Principal: s.cfg.Guard.CallerFor(ctx, custom.Action),
-		Tenant:    principal.Tenant(ctx),
+		Path:       maps.Clone(args.Path),
+		Params:     url.Values{},
+		Principal:  s.cfg.Guard.CallerFor(ctx, custom.Action),
+		Tenant:     principal.Tenant(ctx),
+		IsDownload: args.IsDownload,
 	}
 	for _, name := range slices.Sorted(maps.Keys(args.Path)) {
 		if err := reads.CheckText(args.Path[name]); err != nil {

@@ -16,10 +16,16 @@ const maxTotalValues = 1000
 
 // Conditions validates filters and converts them to conditions. Its errors are of the type *readoptions.ArgumentError.
 func (l List) Conditions(filters []readoptions.Filter) ([]readstore.Condition, error) {
+	return conditionsOf(filters, l.field)
+}
+
+func conditionsOf(
+	filters []readoptions.Filter, find func(name string) (listing.Field, error),
+) ([]readstore.Condition, error) {
 	var conditions []readstore.Condition
 	totalValues := 0
 	for _, filter := range filters {
-		field, err := l.field(filter.Field)
+		field, err := find(filter.Field)
 		if err != nil {
 			return nil, err
 		}
@@ -81,8 +87,10 @@ func NewCondition(field listing.Field, filter readoptions.Filter) (readstore.Con
 // comparison returns the value of readstore.Condition.Compare for an operator, if the field supports the operator.
 func comparison(field listing.Field, operator readoptions.Operator) (string, error) {
 	isTime := field.Kind == listing.Time
-	isNumber := field.Kind == listing.Integer || field.Kind == listing.Float || field.Kind == listing.Money
-	isOrdered := (isTime || isNumber) && !field.Repeated
+	hasRanges := []listing.Kind{
+		listing.Integer, listing.Float, listing.Money, listing.Decimal, listing.Time, listing.Date,
+	}
+	isOrdered := slices.Contains(hasRanges, field.Kind) && !field.Repeated
 
 	switch operator {
 	case readoptions.OpIn:
@@ -99,13 +107,13 @@ func comparison(field listing.Field, operator readoptions.Operator) (string, err
 		return "=", nil
 	case readoptions.OpAtLeast:
 		if !isOrdered {
-			return "", errors.New("query.AtLeast needs a number, an amount or a time that is not repeated")
+			return "", errors.New("query.AtLeast needs a number, an amount, a date or a time that is not repeated")
 		}
 
 		return ">=", nil
 	case readoptions.OpAtMost:
 		if !isOrdered {
-			return "", errors.New("query.AtMost needs a number, an amount or a time that is not repeated")
+			return "", errors.New("query.AtMost needs a number, an amount, a date or a time that is not repeated")
 		}
 		if isTime {
 			return "<", nil // parseOperand returns the exclusive end of the day or microsecond
@@ -113,8 +121,8 @@ func comparison(field listing.Field, operator readoptions.Operator) (string, err
 
 		return "<=", nil
 	case readoptions.OpEarlierThan:
-		if !isTime {
-			return "", errors.New("query.EarlierThan needs a time")
+		if !isTime && field.Kind != listing.Date {
+			return "", errors.New("query.EarlierThan needs a time or a date")
 		}
 
 		return "<", nil
@@ -136,7 +144,12 @@ func parseOperand(field listing.Field, operator readoptions.Operator, text strin
 	case listing.Bool:
 		return text == "true", checkOneOf(text, []string{"true", "false"})
 	case listing.Integer:
-		return parseInteger(text)
+		_, sqlType := field.SQL()
+		return parseInteger(text, sqlType == "bigint")
+	case listing.Decimal:
+		return parseDecimal(text)
+	case listing.Date:
+		return parseDate(text)
 	case listing.Float:
 		return parseFloat(text)
 	case listing.Money:

@@ -162,6 +162,9 @@ func FuzzListQuery(f *testing.F) {
 		if strings.Contains(strings.Join(statements, ""), "tsquery") {
 			q.Search = "x"
 		}
+		if strings.Contains(strings.Join(statements, ""), listing.IsLongSQL) { // A phrase has a further statement.
+			q.Search = `"x y"`
+		}
 
 		harmless, err := list.run(t.Context(), filters, q)
 		require.NoError(t, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/access"
+	"github.com/cqrsflow/cqrsflow/internal/access/policy"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/model/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/model/codec"
@@ -67,29 +68,12 @@ func (s *Service) Row(
 		return readstore.State{}, s.ReportMissing(ctx, req, list.Name(), stream, err)
 	}
 
-	if scope.IsPartial() && (row.DeadLettered || row.OtherSchema) {
-		left, err := s.findLeft(ctx, req, list, scope, []readstore.StaleRow{{ID: id, Version: row.Version}})
-		if err != nil {
-			return readstore.State{}, err
-		}
-		if len(left) > 0 {
-			return readstore.State{}, fmt.Errorf("%s/%s: %w", list.Type.Name, id, event.ErrNotFound)
-		}
-	}
-
-	isVisible, err := s.refold(ctx, list, &row)
+	isVisible, err := s.updateRow(ctx, req, list, scope, &row)
 	if err != nil {
 		return readstore.State{}, err
 	}
 	if !isVisible {
-		return readstore.State{}, event.ErrNotFound
-	}
-
-	if row.OtherSchema {
-		markFilling(req)
-	}
-	if row.DeadLettered {
-		markStale(req)
+		return readstore.State{}, fmt.Errorf("%s/%s: %w", list.Type.Name, id, event.ErrNotFound)
 	}
 
 	return row, nil
@@ -143,6 +127,64 @@ func (s *Service) Rows(
 	}
 
 	return reads.ListPage{Found: found, Filling: isFilling}, nil
+}
+
+// EachRow is like Rows for all pages, which have one snapshot. The rows are valid only if it returns nil. PostgreSQL
+// serves a search, because a search index has no snapshot in common with the rows.
+func (s *Service) EachRow(
+	ctx context.Context, req reads.Request, list List, q reads.ListQuery, visit func(readstore.State) error,
+) (err error) {
+	filter, err := list.stateFilter(q)
+	if err != nil {
+		return err
+	}
+
+	scope, err := s.cfg.Guard.RequireScopeOfQuery(ctx, req.Origin, access.Read.Action(list.Type), list.Public)
+	if err != nil {
+		return err
+	}
+
+	ctx, read, err := s.BeginRead(ctx, req, list.States.Model())
+	if err != nil {
+		return err
+	}
+	defer read.End(&err)
+
+	filter.Scope = &scope
+	return list.States.Each(ctx, filter, func(row readstore.State) error {
+		isVisible, err := s.updateRow(ctx, req, list, scope, &row)
+		if err != nil || !isVisible {
+			return err
+		}
+
+		return visit(row)
+	})
+}
+
+// updateRow corrects a row that may be stale, and reports that to the request's Observer. isVisible is false if the
+// stream has left the scope, or is hidden now.
+func (s *Service) updateRow(
+	ctx context.Context, req reads.Request, list List, scope policy.Scope, row *readstore.State,
+) (isVisible bool, err error) {
+	if scope.IsPartial() && (row.DeadLettered || row.OtherSchema) {
+		stale := []readstore.StaleRow{{ID: event.StreamID(row.ID), Version: row.Version}}
+		if left, err := s.findLeft(ctx, req, list, scope, stale); err != nil || len(left) > 0 {
+			return false, err
+		}
+	}
+
+	if isVisible, err = s.refold(ctx, list, row); err != nil || !isVisible {
+		return false, err
+	}
+
+	if row.OtherSchema {
+		markFilling(req)
+	}
+	if row.DeadLettered {
+		markStale(req)
+	}
+
+	return true, nil
 }
 
 // stateFilter validates a query and converts it for package readstore.

@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
-// Permitted returns the commands, lists and custom queries that the caller can use. It reads no data, and writes
-// nothing to the audit log.
+// Permitted returns the commands, lists, tables and custom queries that the caller can use. It reads no data, and
+// writes nothing to the audit log.
 func (s *Service) Permitted(ctx context.Context) reads.Permitted {
 	permitted := reads.Permitted{Commands: map[string][]string{}, Lists: []string{}, Queries: []string{}}
 	guard := s.cfg.Guard
@@ -26,6 +26,13 @@ func (s *Service) Permitted(ctx context.Context) reads.Permitted {
 		action := access.Read.Action(list.Type)
 		if !guard.LacksTenant(ctx, action) && !guard.ScopeOfQuery(ctx, action, list.Public).IsNone() {
 			permitted.Lists = append(permitted.Lists, list.Type.Name)
+		}
+	}
+
+	for _, table := range s.cfg.Tables {
+		const isPublic = false
+		if !guard.LacksTenant(ctx, table.Action()) && !guard.ScopeOfQuery(ctx, table.Action(), isPublic).IsNone() {
+			permitted.Queries = append(permitted.Queries, table.Path())
 		}
 	}
 

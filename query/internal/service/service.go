@@ -44,6 +44,8 @@ type Config struct {
 	DeadLetters DeadLetters
 	// Lists are the lists of the aggregate types that have one.
 	Lists []List
+	// Tables are the tables that the application defines.
+	Tables []Table
 	// CustomQueries are the queries that the application defines.
 	CustomQueries []CustomQuery
 	// Progress contains the progress of every read model that can be queried, by the name of its projection.
@@ -122,7 +124,7 @@ func (s *Service) HasHistory() bool { return s.cfg.History != nil }
 
 // HasQueries reports whether anything at all can be read.
 func (s *Service) HasQueries() bool {
-	return s.HasHistory() || len(s.cfg.Lists) > 0 || len(s.cfg.CustomQueries) > 0
+	return s.HasHistory() || len(s.cfg.Lists) > 0 || len(s.cfg.Tables) > 0 || len(s.cfg.CustomQueries) > 0
 }
 
 // Lists returns Config.Lists, which the caller must not change.

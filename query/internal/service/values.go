@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/timetext"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/readstore"
 )
@@ -38,16 +39,38 @@ func isDigits(text string, maxDigits int) bool {
 	return text != "" && len(text) <= maxDigits && strings.Trim(text, "0123456789") == ""
 }
 
-// parseInteger parses a whole number in the range of any protobuf type. It returns the number as it appears in JSON,
-// without leading zeros.
-func parseInteger(text string) (string, error) {
+// parseInteger parses a whole number in the range of an int64, or of any protobuf type. It returns the number as it
+// appears in JSON, without leading zeros.
+func parseInteger(text string, isInt64 bool) (string, error) {
 	const maxDigits = 20
 	if !isDigits(strings.TrimPrefix(text, "-"), maxDigits) {
 		return "", fmt.Errorf("%s is not a whole number", reads.Quote(text))
 	}
 
 	number, _ := new(big.Int).SetString(text, 10) // the syntax is checked above
+	if isInt64 && !number.IsInt64() {
+		return "", fmt.Errorf("%s is out of range", reads.Quote(text))
+	}
+
 	return number.String(), nil
+}
+
+func parseDecimal(text string) (string, error) {
+	if !listing.IsDecimal(text) {
+		return "", fmt.Errorf("%s is not a number such as -20.50", reads.Quote(text))
+	}
+
+	return text, nil
+}
+
+// parseDate also accepts a time at midnight in UTC, which is how a date from Go arrives.
+func parseDate(text string) (string, error) {
+	date := strings.TrimSuffix(text, "T00:00:00Z")
+	if day, err := time.Parse(time.DateOnly, date); err != nil || day.Year() < 1 {
+		return "", fmt.Errorf("%s is not a date such as 2026-01-31", reads.Quote(text))
+	}
+
+	return date, nil
 }
 
 func parseFloat(text string) (float64, error) {

@@ -65,12 +65,13 @@ func (s *States) List(ctx context.Context, filter readstore.StateFilter) (readst
 }
 
 // comparesAsPostgres reports whether the index selects, sorts and counts the rows of a filter as PostgreSQL does. The
-// index cannot ignore case, does not know the database's collation, and has no integers above 2^63.
+// index cannot ignore case, has neither order of texts, and has no decimals, no dates and no integers above 2^63.
 func (s *States) comparesAsPostgres(filter readstore.StateFilter) bool {
 	differs := func(field listing.Field, isOrdered bool) bool {
 		kind := field.Schema.Kind()
 		isUnsigned := kind == protoreflect.Uint64Kind || kind == protoreflect.Fixed64Kind
-		return isUnsigned || (isOrdered && field.Kind == listing.Text)
+		isMessage := field.Kind == listing.Decimal || field.Kind == listing.Date
+		return isUnsigned || isMessage || (isOrdered && field.Kind == listing.Text)
 	}
 	conditionDiffers := func(c readstore.Condition) bool {
 		return c.Field.IgnoreCase || differs(c.Field, c.Compare != "=")
@@ -133,17 +134,12 @@ func (s *States) search(ctx context.Context, filter readstore.StateFilter) (read
 		return readstore.Found{}, errNotIndexed
 	}
 
-	body, err := s.searchRequest(tenant, filter, after)
-	if err != nil {
-		return readstore.Found{}, err
-	}
-
 	searchCtx, cancel := ctx, func() {}
 	if filter.Cursor == "" { // leave time for the fallback to PostgreSQL
 		searchCtx, cancel = context.WithTimeout(ctx, indexTimeout)
 	}
 	defer cancel()
-	response, err := s.sendSearch(searchCtx, filter, body)
+	response, err := s.sendSearch(searchCtx, filter, s.searchRequest(tenant, filter, after))
 	canFallBack := filter.Cursor == "" && ctx.Err() == nil
 	hasServerFailed := errors.Is(err, event.ErrUnavailable) || errors.As(err, new(*readoptions.Failure))
 	if canFallBack && (hasServerFailed || searchCtx.Err() != nil) {
@@ -173,16 +169,60 @@ func (s *States) search(ctx context.Context, filter readstore.StateFilter) (read
 	if err == nil && isOutdated && canFallBack { // The total and the facets would not match the page.
 		return readstore.Found{}, errNotIndexed
 	}
+	if err != nil {
+		return readstore.Found{}, err
+	}
 
-	return result, err
+	return result, s.checkComplete(ctx, tenant, filter, after, &result)
+}
+
+// maxEarlierHits is the most that Elasticsearch returns for one request.
+const maxEarlierHits = 10_000
+
+// checkComplete sets Found.Incomplete. after is the sort key of the previous page's last hit, or nil.
+func (s *States) checkComplete(
+	ctx context.Context, tenant string, filter readstore.StateFilter, after []json.RawMessage, page *readstore.Found,
+) (err error) {
+	if page.Incomplete, err = s.MayMissPhrases(ctx, tenant, filter); err != nil {
+		return err
+	}
+
+	var earlier []string
+	if after != nil && filter.Sort == "" {
+		request := s.searchRequest(tenant, filter, after)
+		request["sort"] = byScore("asc")
+		request["size"] = maxEarlierHits
+		response, err := s.sendSearch(ctx, filter, request)
+		if err != nil {
+			return fmt.Errorf("search %s: %w", s.list.Type.Plural, s.index.explainUnusable(ctx, err))
+		}
+
+		page.Incomplete = page.Incomplete || len(response.Hits.Hits) == maxEarlierHits
+		for _, hit := range response.Hits.Hits {
+			earlier = append(earlier, string(event.StreamKey(hit.ID).In("").Stream))
+		}
+	}
+
+	page.CheckEarlier(filter, earlier)
+	return nil
+}
+
+// byScore returns the order of a search by relevance, or its reverse.
+func byScore(direction string) []object {
+	return []object{{"_score": object{"order": direction}}, {elastic.ID: object{"order": direction}}}
 }
 
 // sendSearch sends the search to the index of the active version.
 func (s *States) sendSearch(
 	ctx context.Context,
 	filter readstore.StateFilter,
-	body []byte,
+	request object,
 ) (response searchResponse, err error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return response, err
+	}
+
 	active, err := s.find(ctx)
 	if err != nil {
 		return response, err
@@ -220,7 +260,7 @@ func (s *States) searchRequest(
 	tenant string,
 	filter readstore.StateFilter,
 	previousKey []json.RawMessage,
-) ([]byte, error) {
+) object {
 	filters := []object{}
 	if tenant != "" {
 		filters = append(filters, object{"term": object{elastic.Tenant: tenant}})
@@ -245,7 +285,7 @@ func (s *States) searchRequest(
 		"track_total_hits": readstore.MaxTotal + 1,
 		"_source":          false,
 	}
-	sortOrder := []object{{"_score": object{"order": "desc"}}, {elastic.ID: object{"order": "desc"}}}
+	sortOrder := byScore("desc")
 	if filter.Sort != "" {
 		name, desc := strings.CutPrefix(filter.Sort, "-")
 		direction := object{"order": "asc"}
@@ -282,7 +322,7 @@ func (s *States) searchRequest(
 		body["aggs"] = counts
 	}
 
-	return json.Marshal(body)
+	return body
 }
 
 // sortField returns the name of the document field for a sort order.

@@ -9,12 +9,15 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
 
-// catalog contains the aggregates and custom queries of the API's OpenAPI document. Every aggregate in that document
-// appears in the console.
+// catalog contains the aggregates, tables and custom queries of the API's OpenAPI document. Every aggregate in that
+// document appears in the console.
 type catalog struct {
 	Aggregates []aggregate
+	Tables     []reportTable
 	Queries    []customQuery
 	schemas    map[string]*schema
 }
@@ -44,6 +47,8 @@ type customQuery struct {
 	Params        []filter
 	// ReturnsMap is true if the names in the response's object are data, rather than the fields of a struct.
 	ReturnsMap bool
+	// HasDownload is true if the API can respond with CSV.
+	HasDownload bool
 }
 
 // command is a command that the API accepts.
@@ -209,6 +214,7 @@ type operation struct {
 	Parameters                        []filter
 	RequestBody                       *messageBody
 	Responses                         map[string]messageBody // by status
+	Table                             *reportTable           `json:"x-table"`
 }
 
 // messageBody is the body of a request or a response, by media type.
@@ -233,19 +239,28 @@ func (d *document) catalog() *catalog {
 			})
 		}
 
+		if op := ops["get"]; op != nil && op.Table != nil {
+			described := *op.Table
+			described.Path, described.Filters = path, op.filters()
+			result.Tables = append(result.Tables, described)
+		}
+
 		// The operation IDs of custom queries start with "own_". Queries with path parameters are left out.
 		if op := ops["get"]; op != nil && strings.HasPrefix(op.OperationID, "own_") && !strings.Contains(path, "{") {
 			params := slices.DeleteFunc(slices.Clone(op.Parameters), func(f filter) bool { return f.In != "query" })
 			response := result.resolve(op.Responses["200"].Content["application/json"].Schema)
+			_, hasDownload := op.Responses["200"].Content[api.CSVContentType]
 			result.Queries = append(result.Queries, customQuery{
-				Name:       strings.TrimPrefix(path, "/v1/"),
-				Summary:    op.Summary,
-				Params:     params,
-				ReturnsMap: response.Type == "object" && len(response.Properties) == 0,
+				Name:        strings.TrimPrefix(path, "/v1/"),
+				Summary:     op.Summary,
+				Params:      params,
+				ReturnsMap:  response.Type == "object" && len(response.Properties) == 0,
+				HasDownload: hasDownload,
 			})
 		}
 	}
 
+	slices.SortFunc(result.Tables, func(a, b reportTable) int { return cmp.Compare(a.Name, b.Name) })
 	slices.SortFunc(result.Queries, func(a, b customQuery) int { return cmp.Compare(a.Name, b.Name) })
 	slices.SortFunc(result.Aggregates, func(a, b aggregate) int { return cmp.Compare(b.Name, a.Name) })
 	for i := range result.Aggregates {
@@ -282,16 +297,10 @@ func (d *document) catalog() *catalog {
 // setList takes the filters and facets from the operation that returns the aggregate's list.
 func (a *aggregate) setList(op *operation) {
 	a.HasList = true
+	a.Filters = op.filters()
 	for _, param := range op.Parameters {
-		switch {
-		case param.In != "query" || param.Name == "limit" || param.Name == "cursor":
-		// These parameters are not filters.
-		case strings.HasSuffix(param.Name, ".not") || strings.HasSuffix(param.Name, ".all"):
-		// These are additional forms of a field's filter. The page shows only one control for each field.
-		case param.Name == "facets":
+		if param.Name == "facets" {
 			a.Facets = param.Choices()
-		default:
-			a.Filters = append(a.Filters, param)
 		}
 	}
 

@@ -3,6 +3,7 @@ package pages
 import (
 	"encoding/json"
 	"html/template"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -159,7 +160,7 @@ func formatAxisNumber(v float64) string {
 		name string
 		size float64
 	}{{"G", 1e9}, {"M", 1e6}, {"k", 1e3}} {
-		if v >= unit.size {
+		if math.Abs(v) >= unit.size {
 			return strconv.FormatFloat(v/unit.size, 'f', -1, 64) + unit.name
 		}
 	}

@@ -60,7 +60,10 @@ func (c *catalog) declaredFields(ref *schema) map[string]bool {
 	for name, property := range object.Properties {
 		field := c.resolve(property)
 		isMoney := field.Properties["amount"] != nil && field.Properties["currency"] != nil
-		isScalar[name] = isMoney || slices.Contains([]string{"string", "integer", "number", "boolean"}, field.Type)
+		isDateOrDecimal := strings.HasSuffix(property.Ref, "google.type.Date") ||
+			strings.HasSuffix(property.Ref, "google.type.Decimal")
+		isScalar[name] = isMoney || isDateOrDecimal ||
+			slices.Contains([]string{"string", "integer", "number", "boolean"}, field.Type)
 	}
 
 	return isScalar

@@ -81,7 +81,7 @@ func New(cfg Config) (*Console, error) {
 
 	console.keys = cfg.Keys.Derive("console cookie")
 	console.client = &http.Client{
-		Transport:     inProcess{cfg.API},
+		Transport:     inProcess{Handler: cfg.API},
 		Timeout:       console.cfg.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -147,6 +147,8 @@ func (c *Console) routes() http.Handler {
 	private("GET "+Root+"/send", (*call).sendPage)
 	private("POST "+Root+"/send", withForm((*call).send))
 	private("GET "+Root+"/lists/{aggregate}", (*call).list)
+	private("GET "+Root+"/tables/{name}", (*call).tablePage)
+	private("GET "+Root+"/downloads/{path...}", (*call).download)
 	private("GET "+Root+"/queries/{query...}", (*call).query)
 	private("GET "+Root+"/experiments", (*call).experiments)
 	private("GET "+Root+"/experiments/{id}", (*call).experiment)

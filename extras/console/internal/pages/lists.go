@@ -3,6 +3,7 @@ package pages
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -10,7 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readmodel/listing"
 )
 
 // listData is the data of a list's page.
@@ -19,20 +23,22 @@ type listData struct {
 	Aggregate *aggregate
 	Problem   *api.Problem // set if the value of a filter is invalid
 	table
-	Values url.Values // the values of the filters
-	Pager  pager
-	Delay  *delay
+	selection
+	// Download is the address of a file with all selected rows.
+	Download string
+	Pager    pager
+	Delay    *delay
 	listResponse
 }
 
 // listResponse is the API's response. Only the first page contains a total and facets.
 type listResponse struct {
-	Items            []json.RawMessage
-	Total            *int64
-	More             bool
-	Bounded, Filling bool
-	Facets           map[string][]api.Facet
-	Cursor           string
+	Items                        []json.RawMessage
+	Total                        *int64
+	More                         bool
+	Bounded, Filling, Incomplete bool
+	Facets                       map[string][]api.Facet
+	Cursor                       string
 }
 
 // money is an amount as the API writes it.
@@ -83,29 +89,13 @@ func (d *listData) With(name, value string) string {
 
 func (d *listData) path() string { return "/lists/" + url.PathEscape(d.Aggregate.Name) }
 
-// Controls returns the value of each control of a filter. If the filter accepts several values, the last control is
-// empty so that the user can add a value.
-func (d *listData) Controls(f filter) []string {
-	// The two schemas are the same only if the filter accepts a single value.
-	if values := d.Values[f.Name]; len(values) > 0 && f.valueSchema() == f.Schema {
-		return values
-	}
-
-	return append(slices.Clip(d.Values[f.Name]), "")
-}
-
 // HasSearch reports whether the list has a full-text search.
 func (a *aggregate) HasSearch() bool {
 	return slices.ContainsFunc(a.Filters, func(f filter) bool { return f.Name == "q" })
 }
 
-// Narrowed reports whether the list has a filter or a sort order other than the full-text search.
-func (d *listData) Narrowed() bool {
-	return len(d.Values) > 1 || (len(d.Values) == 1 && !d.Values.Has("q"))
-}
-
 func newList(a *aggregate) *listData {
-	return &listData{Title: capitalize(a.Plural), Aggregate: a, Values: url.Values{}}
+	return &listData{Title: capitalize(a.Plural), Aggregate: a, selection: selection{Values: url.Values{}}}
 }
 
 // capitalize converts the first letter of a name to upper case.
@@ -142,22 +132,15 @@ func (c *call) list() error {
 	}
 
 	data := newList(agg)
-	for _, f := range agg.Filters {
-		for _, v := range c.r.URL.Query()[f.Name] {
-			v = strings.TrimSpace(v)
-			if v != "" {
-				data.Values.Add(f.Name, v)
-			}
-		}
-	}
-
+	data.selection = c.selectionOf(agg.Filters)
 	data.Delay = c.delayOf(agg.Plural)
 	query := c.pageQuery(data.Values)
 	if c.cursor() == "" && len(agg.Facets) > 0 {
 		query.Set("facets", strings.Join(agg.Facets, ","))
 	}
 
-	if err = agg.convertTimeFilters(query, c.zone); err == nil {
+	if err = data.convertTimeFilters(query, c.zone); err == nil {
+		data.Download = downloadAddress("/v1/"+agg.Plural, query)
 		err = c.get("/v1/"+agg.Plural+"?"+query.Encode(), &data.listResponse)
 	}
 
@@ -189,6 +172,10 @@ func cellOf(name string, value json.RawMessage) cell {
 		return cell{Text: m.String(), Number: true}
 	}
 
+	if typed, ok := dateOrDecimalCell(gjson.ParseBytes(value)); ok {
+		return typed
+	}
+
 	var text string
 	switch {
 	case len(value) == 0 || string(value) == "null":
@@ -200,4 +187,25 @@ func cellOf(name string, value json.RawMessage) cell {
 	}
 
 	return cell{Text: string(value)}
+}
+
+// dateOrDecimalCell formats a value that has the form of a google.type.Date or a google.type.Decimal.
+func dateOrDecimalCell(value gjson.Result) (formatted cell, ok bool) {
+	if !value.IsObject() {
+		return cell{}, false
+	}
+
+	members := value.Map()
+	if number := members["value"].Str; len(members) == 1 && listing.IsDecimal(number) {
+		return cell{Text: groupDigits(number), Number: true}, true
+	}
+
+	year := members["year"].Int()
+	month := members["month"].Int()
+	day := members["day"].Int()
+	if len(members) == 3 && min(year, month, day) > 0 {
+		return cell{Text: fmt.Sprintf("%04d-%02d-%02d", year, month, day)}, true
+	}
+
+	return cell{}, false
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/reads"
 )
 
-// offers selects the commands, lists and queries that pages link to. It omits those that the user can never use.
+// offers selects the commands, lists, tables and queries that pages link to. It omits those that the user can never
+// use.
 type offers struct {
 	// permitted is nil if the API has not said what the user may do. Everything is offered then, because the API still
 	// checks each request.
@@ -45,5 +46,12 @@ func (o *offers) List(agg *aggregate) bool {
 func (o *offers) Queries(known *catalog) []customQuery {
 	return slices.DeleteFunc(slices.Clone(known.Queries), func(q customQuery) bool {
 		return o.permitted != nil && !slices.Contains(o.permitted.Queries, "/v1/"+q.Name)
+	})
+}
+
+// Tables returns the offered tables.
+func (o *offers) Tables(known *catalog) []reportTable {
+	return slices.DeleteFunc(slices.Clone(known.Tables), func(t reportTable) bool {
+		return o.permitted != nil && !slices.Contains(o.permitted.Queries, t.Path)
 	})
 }

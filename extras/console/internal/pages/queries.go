@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 )
@@ -22,6 +24,8 @@ type queryData struct {
 	Results []*queryResult
 	// IsInOtherZone is true if the user's other pages are not in UTC, as this page is.
 	IsInOtherZone bool
+	// Download is the address of the result as a file, if the query has one.
+	Download string
 }
 
 // queryResult is a table that shows a query's response, or a part of it.
@@ -66,6 +70,10 @@ func (c *call) query() error {
 	}
 	if err != nil {
 		return err
+	}
+
+	if data.HasDownload && data.Problem == nil {
+		data.Download = downloadAddress("/v1/"+data.Name, data.Values)
 	}
 
 	data.Results = resultsOf(bytes.TrimSpace(response), data.ReturnsMap)
@@ -194,6 +202,10 @@ func newQueryResult(rows [][]member) *queryResult {
 
 // nestedCellOf is like cellOf, but shows an object or an array as a tree.
 func nestedCellOf(name string, value json.RawMessage) cell {
+	if typed, ok := dateOrDecimalCell(gjson.ParseBytes(value)); ok {
+		return typed
+	}
+
 	if tree := parseTree(value); tree != nil && tree.Text == "" {
 		return cell{Tree: plainLines(tree)}
 	}

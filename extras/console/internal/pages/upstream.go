@@ -120,7 +120,13 @@ func (c *call) request(method, path string, in, out any, header ...string) (http
 		req = req.WithContext(authn.WithAuthenticated(req.Context(), *c.session.Custom))
 	}
 
-	resp, err := c.client.Do(req)
+	client := c.client
+	if file, isDownload := out.(*downloadWriter); isDownload {
+		// The browser's speed determines the time.
+		client = &http.Client{Transport: inProcess{c.cfg.API, file}, CheckRedirect: client.CheckRedirect}
+	}
+
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, c.unavailable(req, err)
 	}
@@ -176,7 +182,7 @@ func decode(resp *http.Response, text []byte, out any) error {
 	}
 
 	switch out := out.(type) {
-	case nil:
+	case nil, *downloadWriter:
 		return nil
 	case *[]byte:
 		*out = text
@@ -218,9 +224,13 @@ func (c *call) keepDeviceCookie(resp *http.Response) {
 
 // inProcess sends requests to the API in this process. It does not pass on context values, because only the token or
 // the application's custom login may identify the caller.
-type inProcess struct{ http.Handler }
+type inProcess struct {
+	http.Handler
+	// download gets a response that is a file. It is nil for other requests.
+	download *downloadWriter
+}
 
-// RoundTrip implements http.RoundTripper. It buffers the whole response, so it does not support streaming.
+// RoundTrip implements http.RoundTripper. It buffers the whole response, except for a download.
 func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -239,7 +249,13 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 
 	w := &api.ResponseBuffer{}
-	t.ServeHTTP(w, incoming)
+	if t.download != nil {
+		t.download.ResponseBuffer = w
+		t.ServeHTTP(t.download, incoming)
+	} else {
+		t.ServeHTTP(w, incoming)
+	}
+
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}

@@ -44,7 +44,7 @@ const (
 	// DeciderVersionEnv and ListVersionEnv are the versions of the accounts and the payouts, and of their lists.
 	DeciderVersionEnv = "BANK_DECIDER_VERSION"
 	ListVersionEnv    = "BANK_LIST_VERSION"
-	// SchemaVersionEnv is the schema version of the statements.
+	// SchemaVersionEnv is the schema version of the statements and of the turnover.
 	SchemaVersionEnv = "BANK_SCHEMA_VERSION"
 	// KeyedEnv is "true" if the boundary of the accounts and cards has a partition key.
 	KeyedEnv = "BANK_KEYED"

@@ -9,12 +9,13 @@
 package cardv1
 
 import (
-	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -260,6 +261,58 @@ func (x *Card) GetBalance() int64 {
 	return 0
 }
 
+type Sales struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shop          string                 `protobuf:"bytes,1,opt,name=shop,proto3" json:"shop,omitempty"`
+	Cents         int64                  `protobuf:"varint,2,opt,name=cents,proto3" json:"cents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sales) Reset() {
+	*x = Sales{}
+	mi := &file_card_v1_card_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sales) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sales) ProtoMessage() {}
+
+func (x *Sales) ProtoReflect() protoreflect.Message {
+	mi := &file_card_v1_card_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sales.ProtoReflect.Descriptor instead.
+func (*Sales) Descriptor() ([]byte, []int) {
+	return file_card_v1_card_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Sales) GetShop() string {
+	if x != nil {
+		return x.Shop
+	}
+	return ""
+}
+
+func (x *Sales) GetCents() int64 {
+	if x != nil {
+		return x.Cents
+	}
+	return 0
+}
+
 var File_card_v1_card_proto protoreflect.FileDescriptor
 
 const file_card_v1_card_proto_rawDesc = "" +
@@ -276,7 +329,10 @@ const file_card_v1_card_proto_rawDesc = "" +
 	"\x05cents\x18\x01 \x01(\x05R\x05cents\x12\x12\n" +
 	"\x04shop\x18\x02 \x01(\tR\x04shop\" \n" +
 	"\x04Card\x12\x18\n" +
-	"\abalance\x18\x01 \x01(\x03R\abalanceBDZBgithub.com/cqrsflow/cqrsflow/docs/examples/giftcard/card/v1;cardv1b\x06proto3"
+	"\abalance\x18\x01 \x01(\x03R\abalance\"1\n" +
+	"\x05Sales\x12\x12\n" +
+	"\x04shop\x18\x01 \x01(\tR\x04shop\x12\x14\n" +
+	"\x05cents\x18\x02 \x01(\x03R\x05centsBDZBgithub.com/cqrsflow/cqrsflow/docs/examples/giftcard/card/v1;cardv1b\x06proto3"
 
 var (
 	file_card_v1_card_proto_rawDescOnce sync.Once
@@ -290,13 +346,14 @@ func file_card_v1_card_proto_rawDescGZIP() []byte {
 	return file_card_v1_card_proto_rawDescData
 }
 
-var file_card_v1_card_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_card_v1_card_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_card_v1_card_proto_goTypes = []any{
 	(*Load)(nil),   // 0: card.v1.Load
 	(*Spend)(nil),  // 1: card.v1.Spend
 	(*Loaded)(nil), // 2: card.v1.Loaded
 	(*Spent)(nil),  // 3: card.v1.Spent
 	(*Card)(nil),   // 4: card.v1.Card
+	(*Sales)(nil),  // 5: card.v1.Sales
 }
 var file_card_v1_card_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -317,7 +374,7 @@ func file_card_v1_card_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_card_v1_card_proto_rawDesc), len(file_card_v1_card_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -9,13 +9,15 @@
 package bankv1
 
 import (
-	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+
+	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 const (
@@ -140,6 +142,59 @@ func (x *Account) GetRewards() int32 {
 	return 0
 }
 
+// Turnover is a row of the table that sums up the entries of all accounts by their amounts.
+type Turnover struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Amount        int32                  `protobuf:"varint,1,opt,name=amount,proto3" json:"amount,omitempty"`
+	Entries       int32                  `protobuf:"varint,2,opt,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Turnover) Reset() {
+	*x = Turnover{}
+	mi := &file_bank_v1_bank_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Turnover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Turnover) ProtoMessage() {}
+
+func (x *Turnover) ProtoReflect() protoreflect.Message {
+	mi := &file_bank_v1_bank_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Turnover.ProtoReflect.Descriptor instead.
+func (*Turnover) Descriptor() ([]byte, []int) {
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Turnover) GetAmount() int32 {
+	if x != nil {
+		return x.Amount
+	}
+	return 0
+}
+
+func (x *Turnover) GetEntries() int32 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
 // Transfer is a transaction of a Debit and a Credit.
 type Transfer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -152,7 +207,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_bank_v1_bank_proto_msgTypes[2]
+	mi := &file_bank_v1_bank_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -164,7 +219,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[2]
+	mi := &file_bank_v1_bank_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -177,7 +232,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{2}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Transfer) GetRef() string {
@@ -212,7 +267,7 @@ type Debited struct {
 
 func (x *Debited) Reset() {
 	*x = Debited{}
-	mi := &file_bank_v1_bank_proto_msgTypes[3]
+	mi := &file_bank_v1_bank_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -224,7 +279,7 @@ func (x *Debited) String() string {
 func (*Debited) ProtoMessage() {}
 
 func (x *Debited) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[3]
+	mi := &file_bank_v1_bank_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -237,7 +292,7 @@ func (x *Debited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Debited.ProtoReflect.Descriptor instead.
 func (*Debited) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{3}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Debited) GetRef() string {
@@ -273,7 +328,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_bank_v1_bank_proto_msgTypes[4]
+	mi := &file_bank_v1_bank_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -285,7 +340,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[4]
+	mi := &file_bank_v1_bank_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -298,7 +353,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{4}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Credit) GetRef() string {
@@ -333,7 +388,7 @@ type Credited struct {
 
 func (x *Credited) Reset() {
 	*x = Credited{}
-	mi := &file_bank_v1_bank_proto_msgTypes[5]
+	mi := &file_bank_v1_bank_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -345,7 +400,7 @@ func (x *Credited) String() string {
 func (*Credited) ProtoMessage() {}
 
 func (x *Credited) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[5]
+	mi := &file_bank_v1_bank_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -358,7 +413,7 @@ func (x *Credited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credited.ProtoReflect.Descriptor instead.
 func (*Credited) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{5}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Credited) GetRef() string {
@@ -393,7 +448,7 @@ type Adjust struct {
 
 func (x *Adjust) Reset() {
 	*x = Adjust{}
-	mi := &file_bank_v1_bank_proto_msgTypes[6]
+	mi := &file_bank_v1_bank_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +460,7 @@ func (x *Adjust) String() string {
 func (*Adjust) ProtoMessage() {}
 
 func (x *Adjust) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[6]
+	mi := &file_bank_v1_bank_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +473,7 @@ func (x *Adjust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjust.ProtoReflect.Descriptor instead.
 func (*Adjust) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{6}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Adjust) GetRef() string {
@@ -444,7 +499,7 @@ type Reward struct {
 
 func (x *Reward) Reset() {
 	*x = Reward{}
-	mi := &file_bank_v1_bank_proto_msgTypes[7]
+	mi := &file_bank_v1_bank_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -456,7 +511,7 @@ func (x *Reward) String() string {
 func (*Reward) ProtoMessage() {}
 
 func (x *Reward) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[7]
+	mi := &file_bank_v1_bank_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -469,7 +524,7 @@ func (x *Reward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reward.ProtoReflect.Descriptor instead.
 func (*Reward) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{7}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Reward) GetRef() string {
@@ -488,7 +543,7 @@ type Rewarded struct {
 
 func (x *Rewarded) Reset() {
 	*x = Rewarded{}
-	mi := &file_bank_v1_bank_proto_msgTypes[8]
+	mi := &file_bank_v1_bank_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -500,7 +555,7 @@ func (x *Rewarded) String() string {
 func (*Rewarded) ProtoMessage() {}
 
 func (x *Rewarded) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[8]
+	mi := &file_bank_v1_bank_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -513,7 +568,7 @@ func (x *Rewarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rewarded.ProtoReflect.Descriptor instead.
 func (*Rewarded) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{8}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Rewarded) GetRef() string {
@@ -537,7 +592,7 @@ type Payout struct {
 
 func (x *Payout) Reset() {
 	*x = Payout{}
-	mi := &file_bank_v1_bank_proto_msgTypes[9]
+	mi := &file_bank_v1_bank_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -549,7 +604,7 @@ func (x *Payout) String() string {
 func (*Payout) ProtoMessage() {}
 
 func (x *Payout) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[9]
+	mi := &file_bank_v1_bank_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -562,7 +617,7 @@ func (x *Payout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Payout.ProtoReflect.Descriptor instead.
 func (*Payout) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{9}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Payout) GetRef() string {
@@ -605,7 +660,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_bank_v1_bank_proto_msgTypes[10]
+	mi := &file_bank_v1_bank_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +672,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[10]
+	mi := &file_bank_v1_bank_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +685,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{10}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Line) GetRef() string {
@@ -674,7 +729,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_bank_v1_bank_proto_msgTypes[11]
+	mi := &file_bank_v1_bank_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -686,7 +741,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[11]
+	mi := &file_bank_v1_bank_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -699,7 +754,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{11}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Order) GetRef() string {
@@ -750,7 +805,7 @@ type Ordered struct {
 
 func (x *Ordered) Reset() {
 	*x = Ordered{}
-	mi := &file_bank_v1_bank_proto_msgTypes[12]
+	mi := &file_bank_v1_bank_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +817,7 @@ func (x *Ordered) String() string {
 func (*Ordered) ProtoMessage() {}
 
 func (x *Ordered) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[12]
+	mi := &file_bank_v1_bank_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +830,7 @@ func (x *Ordered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ordered.ProtoReflect.Descriptor instead.
 func (*Ordered) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{12}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Ordered) GetRef() string {
@@ -824,7 +879,7 @@ type Relink struct {
 
 func (x *Relink) Reset() {
 	*x = Relink{}
-	mi := &file_bank_v1_bank_proto_msgTypes[13]
+	mi := &file_bank_v1_bank_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -836,7 +891,7 @@ func (x *Relink) String() string {
 func (*Relink) ProtoMessage() {}
 
 func (x *Relink) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[13]
+	mi := &file_bank_v1_bank_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -849,7 +904,7 @@ func (x *Relink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relink.ProtoReflect.Descriptor instead.
 func (*Relink) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{13}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Relink) GetRef() string {
@@ -876,7 +931,7 @@ type Relinked struct {
 
 func (x *Relinked) Reset() {
 	*x = Relinked{}
-	mi := &file_bank_v1_bank_proto_msgTypes[14]
+	mi := &file_bank_v1_bank_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +943,7 @@ func (x *Relinked) String() string {
 func (*Relinked) ProtoMessage() {}
 
 func (x *Relinked) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[14]
+	mi := &file_bank_v1_bank_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +956,7 @@ func (x *Relinked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relinked.ProtoReflect.Descriptor instead.
 func (*Relinked) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{14}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Relinked) GetRef() string {
@@ -926,7 +981,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_bank_v1_bank_proto_msgTypes[15]
+	mi := &file_bank_v1_bank_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +993,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[15]
+	mi := &file_bank_v1_bank_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1006,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{15}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{16}
 }
 
 type Closed struct {
@@ -965,7 +1020,7 @@ type Closed struct {
 
 func (x *Closed) Reset() {
 	*x = Closed{}
-	mi := &file_bank_v1_bank_proto_msgTypes[16]
+	mi := &file_bank_v1_bank_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1032,7 @@ func (x *Closed) String() string {
 func (*Closed) ProtoMessage() {}
 
 func (x *Closed) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[16]
+	mi := &file_bank_v1_bank_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1045,7 @@ func (x *Closed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Closed.ProtoReflect.Descriptor instead.
 func (*Closed) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{16}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Closed) GetRef() string {
@@ -1026,7 +1081,7 @@ type Card struct {
 
 func (x *Card) Reset() {
 	*x = Card{}
-	mi := &file_bank_v1_bank_proto_msgTypes[17]
+	mi := &file_bank_v1_bank_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1093,7 @@ func (x *Card) String() string {
 func (*Card) ProtoMessage() {}
 
 func (x *Card) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[17]
+	mi := &file_bank_v1_bank_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1106,7 @@ func (x *Card) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Card.ProtoReflect.Descriptor instead.
 func (*Card) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{17}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Card) GetHolder() string {
@@ -1079,7 +1134,7 @@ type Issue struct {
 
 func (x *Issue) Reset() {
 	*x = Issue{}
-	mi := &file_bank_v1_bank_proto_msgTypes[18]
+	mi := &file_bank_v1_bank_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1146,7 @@ func (x *Issue) String() string {
 func (*Issue) ProtoMessage() {}
 
 func (x *Issue) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[18]
+	mi := &file_bank_v1_bank_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1159,7 @@ func (x *Issue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issue.ProtoReflect.Descriptor instead.
 func (*Issue) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{18}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Issue) GetRef() string {
@@ -1139,7 +1194,7 @@ type Issued struct {
 
 func (x *Issued) Reset() {
 	*x = Issued{}
-	mi := &file_bank_v1_bank_proto_msgTypes[19]
+	mi := &file_bank_v1_bank_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1151,7 +1206,7 @@ func (x *Issued) String() string {
 func (*Issued) ProtoMessage() {}
 
 func (x *Issued) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[19]
+	mi := &file_bank_v1_bank_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1164,7 +1219,7 @@ func (x *Issued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issued.ProtoReflect.Descriptor instead.
 func (*Issued) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{19}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Issued) GetRef() string {
@@ -1199,7 +1254,7 @@ type Pay struct {
 
 func (x *Pay) Reset() {
 	*x = Pay{}
-	mi := &file_bank_v1_bank_proto_msgTypes[20]
+	mi := &file_bank_v1_bank_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1266,7 @@ func (x *Pay) String() string {
 func (*Pay) ProtoMessage() {}
 
 func (x *Pay) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[20]
+	mi := &file_bank_v1_bank_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1279,7 @@ func (x *Pay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pay.ProtoReflect.Descriptor instead.
 func (*Pay) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{20}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Pay) GetRef() string {
@@ -1260,7 +1315,7 @@ type Paid struct {
 
 func (x *Paid) Reset() {
 	*x = Paid{}
-	mi := &file_bank_v1_bank_proto_msgTypes[21]
+	mi := &file_bank_v1_bank_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1327,7 @@ func (x *Paid) String() string {
 func (*Paid) ProtoMessage() {}
 
 func (x *Paid) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[21]
+	mi := &file_bank_v1_bank_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1340,7 @@ func (x *Paid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Paid.ProtoReflect.Descriptor instead.
 func (*Paid) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{21}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Paid) GetRef() string {
@@ -1319,7 +1374,7 @@ type Give struct {
 
 func (x *Give) Reset() {
 	*x = Give{}
-	mi := &file_bank_v1_bank_proto_msgTypes[22]
+	mi := &file_bank_v1_bank_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1386,7 @@ func (x *Give) String() string {
 func (*Give) ProtoMessage() {}
 
 func (x *Give) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[22]
+	mi := &file_bank_v1_bank_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1399,7 @@ func (x *Give) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Give.ProtoReflect.Descriptor instead.
 func (*Give) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{22}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Give) GetRef() string {
@@ -1371,7 +1426,7 @@ type Given struct {
 
 func (x *Given) Reset() {
 	*x = Given{}
-	mi := &file_bank_v1_bank_proto_msgTypes[23]
+	mi := &file_bank_v1_bank_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1438,7 @@ func (x *Given) String() string {
 func (*Given) ProtoMessage() {}
 
 func (x *Given) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[23]
+	mi := &file_bank_v1_bank_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1451,7 @@ func (x *Given) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Given.ProtoReflect.Descriptor instead.
 func (*Given) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{23}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Given) GetRef() string {
@@ -1422,7 +1477,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_bank_v1_bank_proto_msgTypes[24]
+	mi := &file_bank_v1_bank_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1489,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[24]
+	mi := &file_bank_v1_bank_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1502,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{24}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Cancel) GetRef() string {
@@ -1466,7 +1521,7 @@ type Cancelled struct {
 
 func (x *Cancelled) Reset() {
 	*x = Cancelled{}
-	mi := &file_bank_v1_bank_proto_msgTypes[25]
+	mi := &file_bank_v1_bank_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1533,7 @@ func (x *Cancelled) String() string {
 func (*Cancelled) ProtoMessage() {}
 
 func (x *Cancelled) ProtoReflect() protoreflect.Message {
-	mi := &file_bank_v1_bank_proto_msgTypes[25]
+	mi := &file_bank_v1_bank_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1546,7 @@ func (x *Cancelled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancelled.ProtoReflect.Descriptor instead.
 func (*Cancelled) Descriptor() ([]byte, []int) {
-	return file_bank_v1_bank_proto_rawDescGZIP(), []int{25}
+	return file_bank_v1_bank_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Cancelled) GetRef() string {
@@ -1514,7 +1569,10 @@ const file_bank_v1_bank_proto_rawDesc = "" +
 	"\x02idR\bnickname\"=\n" +
 	"\aAccount\x12\x18\n" +
 	"\abalance\x18\x01 \x01(\x05R\abalance\x12\x18\n" +
-	"\arewards\x18\x02 \x01(\x05R\arewards\"D\n" +
+	"\arewards\x18\x02 \x01(\x05R\arewards\"<\n" +
+	"\bTurnover\x12\x16\n" +
+	"\x06amount\x18\x01 \x01(\x05R\x06amount\x12\x18\n" +
+	"\aentries\x18\x02 \x01(\x05R\aentries\"D\n" +
 	"\bTransfer\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
@@ -1613,48 +1671,49 @@ func file_bank_v1_bank_proto_rawDescGZIP() []byte {
 	return file_bank_v1_bank_proto_rawDescData
 }
 
-var file_bank_v1_bank_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_bank_v1_bank_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_bank_v1_bank_proto_goTypes = []any{
 	(*Person)(nil),                // 0: bank.v1.Person
 	(*Account)(nil),               // 1: bank.v1.Account
-	(*Transfer)(nil),              // 2: bank.v1.Transfer
-	(*Debited)(nil),               // 3: bank.v1.Debited
-	(*Credit)(nil),                // 4: bank.v1.Credit
-	(*Credited)(nil),              // 5: bank.v1.Credited
-	(*Adjust)(nil),                // 6: bank.v1.Adjust
-	(*Reward)(nil),                // 7: bank.v1.Reward
-	(*Rewarded)(nil),              // 8: bank.v1.Rewarded
-	(*Payout)(nil),                // 9: bank.v1.Payout
-	(*Line)(nil),                  // 10: bank.v1.Line
-	(*Order)(nil),                 // 11: bank.v1.Order
-	(*Ordered)(nil),               // 12: bank.v1.Ordered
-	(*Relink)(nil),                // 13: bank.v1.Relink
-	(*Relinked)(nil),              // 14: bank.v1.Relinked
-	(*Close)(nil),                 // 15: bank.v1.Close
-	(*Closed)(nil),                // 16: bank.v1.Closed
-	(*Card)(nil),                  // 17: bank.v1.Card
-	(*Issue)(nil),                 // 18: bank.v1.Issue
-	(*Issued)(nil),                // 19: bank.v1.Issued
-	(*Pay)(nil),                   // 20: bank.v1.Pay
-	(*Paid)(nil),                  // 21: bank.v1.Paid
-	(*Give)(nil),                  // 22: bank.v1.Give
-	(*Given)(nil),                 // 23: bank.v1.Given
-	(*Cancel)(nil),                // 24: bank.v1.Cancel
-	(*Cancelled)(nil),             // 25: bank.v1.Cancelled
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
+	(*Turnover)(nil),              // 2: bank.v1.Turnover
+	(*Transfer)(nil),              // 3: bank.v1.Transfer
+	(*Debited)(nil),               // 4: bank.v1.Debited
+	(*Credit)(nil),                // 5: bank.v1.Credit
+	(*Credited)(nil),              // 6: bank.v1.Credited
+	(*Adjust)(nil),                // 7: bank.v1.Adjust
+	(*Reward)(nil),                // 8: bank.v1.Reward
+	(*Rewarded)(nil),              // 9: bank.v1.Rewarded
+	(*Payout)(nil),                // 10: bank.v1.Payout
+	(*Line)(nil),                  // 11: bank.v1.Line
+	(*Order)(nil),                 // 12: bank.v1.Order
+	(*Ordered)(nil),               // 13: bank.v1.Ordered
+	(*Relink)(nil),                // 14: bank.v1.Relink
+	(*Relinked)(nil),              // 15: bank.v1.Relinked
+	(*Close)(nil),                 // 16: bank.v1.Close
+	(*Closed)(nil),                // 17: bank.v1.Closed
+	(*Card)(nil),                  // 18: bank.v1.Card
+	(*Issue)(nil),                 // 19: bank.v1.Issue
+	(*Issued)(nil),                // 20: bank.v1.Issued
+	(*Pay)(nil),                   // 21: bank.v1.Pay
+	(*Paid)(nil),                  // 22: bank.v1.Paid
+	(*Give)(nil),                  // 23: bank.v1.Give
+	(*Given)(nil),                 // 24: bank.v1.Given
+	(*Cancel)(nil),                // 25: bank.v1.Cancel
+	(*Cancelled)(nil),             // 26: bank.v1.Cancelled
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
 }
 var file_bank_v1_bank_proto_depIdxs = []int32{
 	0,  // 0: bank.v1.Credit.person:type_name -> bank.v1.Person
 	0,  // 1: bank.v1.Credited.person:type_name -> bank.v1.Person
 	0,  // 2: bank.v1.Payout.payer:type_name -> bank.v1.Person
-	26, // 3: bank.v1.Payout.closes_at:type_name -> google.protobuf.Timestamp
+	27, // 3: bank.v1.Payout.closes_at:type_name -> google.protobuf.Timestamp
 	0,  // 4: bank.v1.Line.payee:type_name -> bank.v1.Person
 	0,  // 5: bank.v1.Order.payer:type_name -> bank.v1.Person
-	26, // 6: bank.v1.Order.closes_at:type_name -> google.protobuf.Timestamp
-	10, // 7: bank.v1.Order.lines:type_name -> bank.v1.Line
+	27, // 6: bank.v1.Order.closes_at:type_name -> google.protobuf.Timestamp
+	11, // 7: bank.v1.Order.lines:type_name -> bank.v1.Line
 	0,  // 8: bank.v1.Ordered.payer:type_name -> bank.v1.Person
-	26, // 9: bank.v1.Ordered.closes_at:type_name -> google.protobuf.Timestamp
-	10, // 10: bank.v1.Ordered.lines:type_name -> bank.v1.Line
+	27, // 9: bank.v1.Ordered.closes_at:type_name -> google.protobuf.Timestamp
+	11, // 10: bank.v1.Ordered.lines:type_name -> bank.v1.Line
 	0,  // 11: bank.v1.Closed.payer:type_name -> bank.v1.Person
 	12, // [12:12] is the sub-list for method output_type
 	12, // [12:12] is the sub-list for method input_type
@@ -1674,7 +1733,7 @@ func file_bank_v1_bank_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bank_v1_bank_proto_rawDesc), len(file_bank_v1_bank_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,11 +18,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readmodel/pg"
 )
 
-// A large batch deletes the rows that it changes, and writes them again with COPY, together with the new rows. An
-// upsert would look up each row two more times and lock it. It could not save an index entry, because updated_at
-// changes, and PostgreSQL then adds the row to all indexes.
+// A large batch writes its new rows with COPY. Existing rows are updated, and not deleted and copied again, because a
+// reader who waits for the lock of a row would then miss it.
 
-// The rows of a batch are replaced in groups, because their snapshots are in memory between DELETE and COPY.
+// The rows of a batch are written in groups, because the snapshots of a group are in memory together.
 const (
 	maxGroupStreams = 5000
 	// maxGroupBytes is the size of the snapshots at which a group ends.
@@ -36,17 +36,19 @@ type streamEvents struct {
 	events []*event.Recorded
 }
 
-// replaceRows applies a batch with DELETE and COPY.
-func (m Model) replaceRows(ctx context.Context, tx pgx.Tx, batch *readmodel.Batch) error {
+// applyInBulk applies a large batch.
+func (m Model) applyInBulk(ctx context.Context, tx pgx.Tx, batch *readmodel.Batch) error {
 	streams := streamsOf(batch)
-	replaceAll := func(tx pgx.Tx, mayHaveRow func(streamEvents) bool) error {
+	applyAll := func(tx pgx.Tx, mayHaveRow func(streamEvents) bool) error {
 		for rest := streams; len(rest) > 0; {
-			group, stored, err := m.deleteGroup(ctx, tx, rest, mayHaveRow)
+			group, stored, err := m.loadGroup(ctx, tx, rest, mayHaveRow)
 			if err != nil {
 				return fmt.Errorf("load %s: %w", m.Name(), err)
 			}
 
-			if err := m.copyGroup(ctx, tx, batch, group, stored); err != nil {
+			folded := func(i int) (*row, error) { return m.fold(batch, group[i], stored[group[i].streamID]) }
+			isStored := func(i int) bool { return stored[group[i].streamID].version > 0 }
+			if err := m.writeGroup(ctx, tx, len(group), isStored, folded); err != nil {
 				return fmt.Errorf("store %s: %w", m.Name(), err)
 			}
 
@@ -58,10 +60,10 @@ func (m Model) replaceRows(ctx context.Context, tx pgx.Tx, batch *readmodel.Batc
 
 	// A stream that begins in the batch has a row only if its first event is repeated, which the primary key reveals.
 	err := pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
-		return replaceAll(savepoint, func(s streamEvents) bool { return s.events[0].Version > 1 })
+		return applyAll(savepoint, func(s streamEvents) bool { return s.events[0].Version > 1 })
 	})
 	if pg.SQLState(err) == codeUniqueViolation {
-		return replaceAll(tx, func(streamEvents) bool { return true })
+		return applyAll(tx, func(streamEvents) bool { return true })
 	}
 
 	return err
@@ -97,10 +99,10 @@ func streamsOf(batch *readmodel.Batch) []streamEvents {
 	return streams
 }
 
-// deleteGroup deletes the rows of the first streams, and returns these streams and their rows.
-func (m Model) deleteGroup(
+// loadGroup returns the first streams, and their rows.
+func (m Model) loadGroup(
 	ctx context.Context, tx pgx.Tx, streams []streamEvents, mayHaveRow func(streamEvents) bool,
-) (group []streamEvents, deleted map[streamID]storedRow, err error) {
+) (group []streamEvents, stored map[streamID]storedRow, err error) {
 	group = streams[:min(len(streams), maxGroupStreams)]
 	var ids []streamID
 	for _, stream := range group {
@@ -115,45 +117,56 @@ func (m Model) deleteGroup(
 
 	// The server knows the length of a snapshot without reading it.
 	where, args := m.selecting(ids)
-	rows, _ := tx.Query(ctx, `DELETE FROM states WHERE ctid = ANY (ARRAY(
-			SELECT ctid FROM (
-				SELECT ctid, sum(octet_length(snapshot)) OVER so_far - octet_length(snapshot) AS bytes_before
-				FROM states WHERE `+where+` WINDOW so_far AS (ORDER BY id, tenant ROWS UNBOUNDED PRECEDING)
-			) AS found WHERE bytes_before < `+strconv.Itoa(maxGroupBytes)+`
-		)) RETURNING `+storedColumns, args...)
-	deleted, err = collectStored(rows, len(ids))
+	rows, _ := tx.Query(ctx, `SELECT `+storedColumns+` FROM (
+			SELECT `+storedColumns+`, sum(octet_length(snapshot)) OVER so_far - octet_length(snapshot) AS bytes_before
+			FROM states WHERE `+where+` WINDOW so_far AS (ORDER BY id, tenant ROWS UNBOUNDED PRECEDING)
+		) AS found WHERE bytes_before < `+strconv.Itoa(maxGroupBytes), args...)
+	stored, err = collectStored(rows, len(ids), math.MaxInt)
 	if err != nil {
 		return nil, nil, err
 	}
 
 	bytes := 0
 	for i, stream := range group {
-		if bytes += len(deleted[stream.streamID].snapshot); bytes >= maxGroupBytes {
-			return group[:i+1], deleted, nil
+		if bytes += len(stored[stream.streamID].snapshot); bytes >= maxGroupBytes {
+			return group[:i+1], stored, nil
 		}
 	}
 
-	return group, deleted, nil
+	return group, stored, nil
 }
 
-// copyGroup writes a row for each stream, even if the deleted row has included all of its events.
-func (m Model) copyGroup(
-	ctx context.Context, tx pgx.Tx, batch *readmodel.Batch, group []streamEvents, deleted map[streamID]storedRow,
+// writeGroup writes count rows. It computes each new row only when the server has been sent the earlier ones.
+func (m Model) writeGroup(
+	ctx context.Context, tx pgx.Tx, count int, isStored func(i int) bool, rowAt func(i int) (*row, error),
 ) error {
-	return pg.Copy(ctx, tx, "states", m.copiedColumns(), func(rows *pg.CopyWriter) error {
-		for _, stream := range group {
-			changed, err := m.fold(batch, stream, deleted[stream.streamID])
+	var existing []*row
+	err := pg.Copy(ctx, tx, "states", m.copiedColumns(), func(rows *pg.CopyWriter) error {
+		for i := range count {
+			changed, err := rowAt(i)
 			if err != nil {
 				return err
 			}
 
-			if err := m.copyRow(rows, changed); err != nil {
+			if isStored(i) {
+				existing = append(existing, changed)
+			} else if err := m.copyRow(rows, changed); err != nil {
 				return err
 			}
 		}
 
 		return nil
 	})
+	if err != nil || len(existing) == 0 {
+		return err
+	}
+
+	var statements pgx.Batch
+	if err := m.store(&statements, existing); err != nil {
+		return err
+	}
+
+	return tx.SendBatch(ctx, &statements).Close()
 }
 
 // copiedColumns returns the columns in the order in which copyRow writes their values.
@@ -168,6 +181,10 @@ func (m Model) copiedColumns() []string {
 
 	for _, field := range m.List.Stored {
 		columns = append(columns, field.QuotedColumn())
+	}
+
+	for _, field := range m.List.Alphabetical {
+		columns = append(columns, field.OrderColumn())
 	}
 
 	return columns
@@ -201,6 +218,10 @@ func (m Model) copyRow(rows *pg.CopyWriter, added *row) error {
 
 	for _, field := range m.List.Stored {
 		values = append(values, field.StoredValue(encoded.view))
+	}
+
+	for _, field := range m.List.Alphabetical {
+		values = append(values, field.OrderIn(encoded.view))
 	}
 
 	return rows.Row(values...)
