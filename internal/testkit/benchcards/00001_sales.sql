@@ -1,1 +1,3 @@
+-- +goose Up
+
 CREATE TABLE sales (shop text PRIMARY KEY, cents bigint NOT NULL);
