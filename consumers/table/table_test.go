@@ -182,6 +182,7 @@ func TestDownloadsHaveAllPages(t *testing.T) {
 
 	for _, path := range []string{"/v1/accounts?limit=1", "/v1/bookings?limit=1"} {
 		file := get(t, "analyst", path, "text/csv").Body.String()
+		assert.Regexp(t, `,\d{4}-\d\d-\d\d \d\d:\d\d:[\d.]+,`, file, "a time as spreadsheets read it")
 		assert.Equal(t, 6, strings.Count(file, "\n"), file)
 		assert.Contains(t, file, `adam,5,2027-01-09,-3.00,0.50,EUR,"[""a"",""b""]"`)
 	}

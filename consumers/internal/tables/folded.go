@@ -96,7 +96,7 @@ func (m *folded) keyOf(tenant string, message []byte) (rowKey, error) {
 	for _, field := range m.table.Key {
 		text, isSet := field.ValueIn(json)
 		if !isSet {
-			return "", fmt.Errorf("the field %s of the key is unset or invalid", field.Name)
+			return "", fmt.Errorf("the field %s of the key is not set", field.Name)
 		}
 
 		parts = append(parts, text)

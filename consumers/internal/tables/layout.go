@@ -194,10 +194,21 @@ func (l layout) add(rows *newRows, tenant string, message []byte) error {
 	return nil
 }
 
-// render returns the JSON of an encoded row, without the characters that PostgreSQL cannot store.
+// render returns the JSON of a valid encoded row, without the characters that PostgreSQL cannot store.
 func (l layout) render(message []byte) (gjson.Result, error) {
 	json, err := codec.JSONOf(l.table.Row, message)
-	return gjson.ParseBytes(projection.CleanJSON(json)), err
+	if err != nil {
+		return gjson.Result{}, err
+	}
+
+	row := gjson.ParseBytes(projection.CleanJSON(json))
+	for _, field := range l.table.Fields {
+		if err := field.CheckValueIn(row); err != nil {
+			return row, err
+		}
+	}
+
+	return row, nil
 }
 
 func (r *newRows) arguments() []any {

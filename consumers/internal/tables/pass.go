@@ -1,9 +1,9 @@
 package tables
 
 import (
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -135,8 +135,13 @@ func (p *Pass) open(keyMessage proto.Message, encoding []byte) (*openRow, error)
 		set, rest = codec.NextField(rest)
 		isSet := func(f listing.Field) bool { return f.Schema.Number() == set.Number }
 		if !slices.ContainsFunc(model.table.Key, isSet) {
-			return nil, fmt.Errorf("the field %d of %s is not in the table's key: pass only the key to At, and "+
-				"change the row that it returns", set.Number, codec.Name(keyMessage))
+			name := fmt.Sprint(set.Number)
+			if field := model.table.Row.Fields().ByNumber(set.Number); field != nil {
+				name = string(field.Name())
+			}
+
+			return nil, fmt.Errorf("the field %s of %s is not in the table's key: pass only the key to At, and "+
+				"change the row that it returns", name, codec.Name(keyMessage))
 		}
 	}
 
@@ -179,7 +184,8 @@ func (p *Pass) encode(row *openRow) ([]byte, error) {
 
 	key, err := p.known.model.keyOf(row.key.tenant(), encoding)
 	if err == nil && key != row.key {
-		return nil, errors.New("the handler has changed the key of a row: delete the row, and add another one")
+		return nil, fmt.Errorf("the handler has changed the key of a row from %.100q to %.100q: delete the row, and "+
+			"add another one", strings.Split(string(row.key), keySeparator), strings.Split(string(key), keySeparator))
 	}
 
 	return encoding, err

@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/genproto/googleapis/type/date"
+	"google.golang.org/genproto/googleapis/type/decimal"
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/runner"
@@ -43,6 +45,10 @@ var totals = table.New[*ledgerv1.Total]("totals", table.Key("payee")).
 			row.Payee = argument
 		case "overfill":
 			rows.At(row).Cents++
+		case "rate":
+			row.Rate = &decimal.Decimal{Value: argument}
+		case "day":
+			row.Day = &date.Date{Year: 2027, Month: 2, Day: 30}
 		case "panic":
 			panic("a bug")
 		}
@@ -127,10 +133,12 @@ func TestAFailingHandlerChangesNoRow(t *testing.T) {
 	p := f.own(0)[0]
 	require.NoError(t, p.apply(last, booked("a", 1)))
 	for want, failing := range map[string]*ledgerv1.Booked{
-		"a bug":                 booked("b", 1, "panic"),
-		"has changed the key":   booked("b", 1, "rename c"),
-		"pass only the key":     booked("b", 1, "overfill"),
-		"the key has 1001 byte": booked(strings.Repeat("b", 1001), 1),
+		`rate has the value "12,50"`: booked("b", 1, "rate 12,50"),
+		"the date 2027-02-30":        booked("b", 1, "day"),
+		"a bug":                      booked("b", 1, "panic"),
+		"has changed the key":        booked("b", 1, "rename c"),
+		"the field cents of":         booked("b", 1, "overfill"),
+		"the key has 1001 byte":      booked(strings.Repeat("b", 1001), 1),
 	} {
 		err := p.apply(last, booked("a", 2), failing, booked("a", 4))
 		require.ErrorContains(t, err, want)

@@ -3,13 +3,14 @@ package listing
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
 )
 
 // An aggregate may record any value in a google.type.Date or a google.type.Decimal. A list reads these types from its
-// JSON, and a table converts them in Go. Both treat an invalid value as unset.
+// JSON, and treats an invalid value as unset. A table rejects it, because its sums in SQL would lack the row.
 
 // decimalPattern matches the decimals that can be compared. It means the same in Go and in PostgreSQL.
 const decimalPattern = `^[-+]{0,1}([0-9]{1,40}([.][0-9]{0,40}){0,1}|[.][0-9]{1,40})([eE][-+]{0,1}[0-9]{1,2}){0,1}$`
@@ -46,4 +47,22 @@ func dateOf(date gjson.Result) (text string, isValid bool) {
 	text = fmt.Sprintf("%04d-%02d-%02d", year, orFirst("month"), orFirst("day"))
 	_, err := time.Parse(time.DateOnly, text)
 	return text, err == nil && year > 0
+}
+
+// CheckValueIn returns an error if the field has a number or a date in the JSON of a row that ValueIn cannot read. An
+// empty number and a date without a year count as unset.
+func (f Field) CheckValueIn(row gjson.Result) error {
+	if f.Kind != Decimal && f.Kind != Money && f.Kind != Date {
+		return nil
+	}
+
+	text, isSet := f.ValueIn(row)
+	switch {
+	case isSet || text == "" || f.Kind == Date && strings.HasPrefix(text, "0000"):
+		return nil
+	case f.Kind == Date:
+		return fmt.Errorf("the field %s has the date %s, which does not exist", f.Name, text)
+	default:
+		return fmt.Errorf("the field %s has the value %.60q, which is not a number such as -20.50", f.Name, text)
+	}
 }

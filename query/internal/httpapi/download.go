@@ -8,6 +8,7 @@ import (
 	"mime"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/tidwall/gjson"
@@ -151,8 +152,17 @@ func columnNames(columns []listing.Field) (names []string) {
 func appendCells(cells []string, columns []listing.Field, row gjson.Result) []string {
 	for _, column := range columns {
 		text, _ := column.ValueIn(row)
+		if column.Kind == listing.Time && !column.IsJSON() {
+			text = timeCell(text)
+		}
+
 		cells = append(cells, text)
 	}
 
 	return cells
+}
+
+// timeCell converts a time in UTC from RFC 3339 to a form that spreadsheets recognize.
+func timeCell(rfc3339 string) string {
+	return strings.Replace(strings.TrimSuffix(rfc3339, "Z"), "T", " ", 1)
 }

@@ -96,10 +96,10 @@ func (h *Handler) downloadList(call *api.Call, req reads.Request, list service.L
 			cells := []string{row.ID, strconv.FormatInt(int64(row.Version), 10)}
 			cells = appendCells(cells, columns, gjson.ParseBytes(row.JSON))
 			if slices.Contains(times, listing.CreatedAt) {
-				cells = append(cells, api.FormatTime(row.Created))
+				cells = append(cells, timeCell(api.FormatTime(row.Created)))
 			}
 			if slices.Contains(times, listing.UpdatedAt) {
-				cells = append(cells, api.FormatTime(row.Updated))
+				cells = append(cells, timeCell(api.FormatTime(row.Updated)))
 			}
 
 			return file.add(cells)

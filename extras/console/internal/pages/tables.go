@@ -42,6 +42,8 @@ type tableData struct {
 	Download string
 	Pager    pager
 	Delay    *delay
+	// IsInOtherZone is true if the user's other pages are not in UTC, as this page is.
+	IsInOtherZone bool
 }
 
 // tablePage shows a page of a table's rows, and draws their numbers.
@@ -58,6 +60,11 @@ func (c *call) tablePage() error {
 
 	shown := known.Tables[i]
 	data := &tableData{Name: shown.Name, selection: c.selectionOf(shown.Filters), Delay: c.delayOf(shown.Name)}
+
+	// The filters must select the same days as the keys of other tables and the download have.
+	data.IsInOtherZone = c.zone != utc
+	c.zone = utc
+
 	query := c.pageQuery(data.Values)
 	if err = data.convertTimeFilters(query, c.zone); err == nil {
 		data.Download = downloadAddress(shown.Path, query)
@@ -77,7 +84,7 @@ func (c *call) tablePage() error {
 		data.Rows = append(data.Rows, shown.rowOf(item))
 	}
 
-	data.Charts = shown.charts(data.Rows, c.zone)
+	data.Charts = shown.charts(data.Rows)
 	data.Pager = c.pagerOf("/tables/"+shown.Name, data.Values, data.Cursor)
 	return c.render("table", result)
 }
@@ -112,11 +119,12 @@ var period = regexp.MustCompile(`^\d{4}(-\d\d(-\d\d( \d\d:\d\d)?)?)?$`)
 
 // charts draws each numeric column outside the key, with a bar for each row. Amounts of money get a chart for each
 // currency.
-func (t reportTable) charts(rows []tableRow, in zone) (charts []chart) {
+func (t reportTable) charts(rows []tableRow) (charts []chart) {
 	if t.IsOfEvents || len(rows) < 2 {
 		return nil
 	}
 
+	labels := t.labels(rows)
 	for _, name := range t.Numbers {
 		if slices.Contains(t.Key, name) {
 			continue
@@ -124,7 +132,7 @@ func (t reportTable) charts(rows []tableRow, in zone) (charts []chart) {
 
 		var titles []string
 		series := map[string][]svgchart.Bar{}
-		for _, row := range rows {
+		for i, row := range rows {
 			text := t.cell(row, name).Text
 			value, err := strconv.ParseFloat(strings.ReplaceAll(text, ",", ""), 64)
 			if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
@@ -136,7 +144,7 @@ func (t reportTable) charts(rows []tableRow, in zone) (charts []chart) {
 				titles = append(titles, title)
 			}
 
-			series[title] = append(series[title], svgchart.Bar{Label: t.label(row, in), Value: value, Text: text})
+			series[title] = append(series[title], svgchart.Bar{Label: labels[i], Value: value, Text: text})
 		}
 
 		for _, title := range titles {
@@ -161,17 +169,29 @@ func (t reportTable) cell(row tableRow, column string) cell {
 	return cell{}
 }
 
-// label returns the key of a row as one text.
-func (t reportTable) label(row tableRow, in zone) string {
-	var parts []string
+// labels returns the key of each row as one text, without the parts that all rows have in common.
+func (t reportTable) labels(rows []tableRow) []string {
+	parts := make([][]string, len(rows))
 	for _, name := range t.Key {
-		part := t.cell(row, name)
-		if !part.At.IsZero() {
-			part.Text = in.format(part.At, minuteLayout)
+		differs := func(row tableRow) bool { return t.cell(row, name).Text != t.cell(rows[0], name).Text }
+		if !slices.ContainsFunc(rows, differs) {
+			continue
 		}
 
-		parts = append(parts, part.Text)
+		for i, row := range rows {
+			part := t.cell(row, name)
+			if !part.At.IsZero() {
+				part.Text = utc.format(part.At, minuteLayout)
+			}
+
+			parts[i] = append(parts[i], part.Text)
+		}
 	}
 
-	return strings.Join(parts, ", ")
+	labels := make([]string, len(rows))
+	for i := range rows {
+		labels[i] = strings.Join(parts[i], ", ")
+	}
+
+	return labels
 }

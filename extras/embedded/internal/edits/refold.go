@@ -20,7 +20,8 @@ import (
 // refoldNote is for the first screen of dev.
 const refoldNote = "States and read models were rebuilt from the events, because the program or its data changed.\n" +
 	"  If you have changed a state or an event handler, raise decider.Version before you deploy.\n" +
-	"  If you have changed a view, a relation or Search, raise cqrsflow.ListVersion.\n\n"
+	"  If you have changed a view, a relation or Search, raise cqrsflow.ListVersion.\n" +
+	"  If you have changed a table or a projection, raise its SchemaVersion.\n\n"
 
 // refold discards the local stores, the snapshots and the read models, so that the roles build them from the events.
 func (d *editor) refold(ctx context.Context) error {
