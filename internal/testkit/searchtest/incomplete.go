@@ -19,17 +19,18 @@ func reportMissedMatches(t *testing.T, side *Side) {
 	page, _ = side.find(readstore.StateFilter{Sort: "id"}, `"pin sharp"`)
 	assert.False(t, page.Incomplete, "no long row has these words")
 
-	for id, repetitions := range map[string]int{"a": 4, "b": 3, "c": 2, "d": 1} {
-		side.Put(id, Sale("ada", "1.00", "USD", strings.Repeat("jazz ", repetitions), ""))
-	}
-
+	inName, inNote := Sale("ada", "1.00", "USD", "jazz", "disc"), Sale("ada", "1.00", "USD", "disc", "jazz")
+	side.Put("p", inName)
+	side.Put("q", inName)
+	side.Put("r", inNote)
+	side.Put("s", inNote)
 	first, ids := side.find(readstore.StateFilter{Limit: 2}, "jazz")
-	require.Equal(t, "a b", ids)
+	require.Equal(t, "q p", ids)
 	second, ids := side.find(readstore.StateFilter{Limit: 2, Cursor: first.Cursor}, "jazz")
-	assert.Equal(t, "c d", ids)
+	assert.Equal(t, "s r", ids)
 	assert.False(t, first.Incomplete || second.Incomplete)
 
-	side.Apply(side.Event("d", 2, Sale("ada", "1.00", "USD", strings.Repeat("jazz ", 9), "")))
+	side.Apply(side.Event("s", 2, inName))
 	second, ids = side.find(readstore.StateFilter{Limit: 2, Cursor: first.Cursor}, "jazz")
-	assert.True(t, second.Incomplete, "d has moved to the first page, and the second has %q", ids)
+	assert.True(t, second.Incomplete, "s has moved to the first page, and the second has %q", ids)
 }
