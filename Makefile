@@ -67,12 +67,13 @@ RACE_PACKAGES = ./producer/... \
 	./internal/kafka/partitionlog ./internal/kafka/txn ./internal/model/usercode ./internal/process \
 	./internal/readmodel/... ./query/... ./topology ./variants/compare/...
 
-# integration/application runs whole applications on embedded servers. The other packages run only their tests without
-# servers.
-race:
-	go test -tags integration -race -short $(RACE_PACKAGES)
-	go test -tags integration -race . ./integration/application
+# The engines that batch records concurrently. All of RACE_PACKAGES would take .ci/run beyond its 90 minutes.
+QUICK_RACE_PACKAGES = ./consumers/internal/runner ./internal/kafka/txn ./producer/internal/publisher
 
+race:
+	go test -tags integration -race -short $(QUICK_RACE_PACKAGES)
+
+# integration/application runs whole applications on embedded servers.
 race-full:
 	go test -tags integration -race -timeout 25m . ./integration/application $(RACE_PACKAGES)
 
@@ -82,7 +83,7 @@ caches:
 	$(MAKE) linters
 	go -C helm/tests vet ./...
 	go -C benchmarks vet ./...
-	go list -export -test -tags integration -race . ./integration/application $(RACE_PACKAGES)
+	go list -export -test -tags integration -race $(QUICK_RACE_PACKAGES)
 
 .PHONY: site site-serve
 
