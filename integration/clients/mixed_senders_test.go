@@ -124,9 +124,18 @@ func sendWithKcat(t *testing.T, s *shop, d delivery) {
 	require.NoError(t, err)
 	require.NoError(t, kcat.Start())
 
+	// kcat can hang instead of exiting, so the broker decides when the delivery is complete.
+	defer func() {
+		cancel()
+		_ = kcat.Wait() // It has exited, or has just been killed.
+		if t.Failed() {
+			t.Logf("kcat, with %s: %s", d.name, &stderr)
+		}
+	}()
+
 	// kcat reads whole blocks, and ignores empty lines. These make it send the last command before its input ends.
 	_, err = io.WriteString(stdin, d.lines()+strings.Repeat("\n", 4096))
-	require.NoError(t, err, "kcat: %s", &stderr)
+	require.NoError(t, err)
 
 	if d.transaction == aborted {
 		s.awaitEnd(t, d.partition, d.first+int64(len(d.commands)))
@@ -134,7 +143,7 @@ func sendWithKcat(t *testing.T, s *shop, d delivery) {
 	}
 
 	require.NoError(t, stdin.Close())
-	require.NoError(t, kcat.Wait(), "kcat: %s", &stderr)
+	s.awaitEnd(t, d.partition, d.end())
 }
 
 // javaSender builds testdata/Send.java with the dependencies of the guide's example, which include Kafka's own client.

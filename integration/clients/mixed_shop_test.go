@@ -65,16 +65,20 @@ func (s *shop) send(t *testing.T, client sender, shipments ...shipment) {
 	for _, next := range shipments {
 		d := delivery{shipment: next, first: s.end(t, next.partition)}
 		client(t, s, d)
-
-		end := d.first + int64(len(d.commands))
-		if d.transaction != noTransaction {
-			end++ // the marker
-		}
-
-		s.awaitEnd(t, d.partition, end)
+		s.awaitEnd(t, d.partition, d.end())
 		requireBatches(t, s, d)
 		s.sent = append(s.sent, d)
 	}
+}
+
+// end returns the offset after the delivery.
+func (d delivery) end() int64 {
+	end := d.first + int64(len(d.commands))
+	if d.transaction != noTransaction {
+		end++ // the marker
+	}
+
+	return end
 }
 
 // keys returns the key of each command of a delivery. No other delivery uses these streams.
