@@ -31,7 +31,7 @@ func (s *States) Each(ctx context.Context, filter StateFilter, visit func(State)
 	}
 	if mayMissPhrases {
 		const detail = "Some rows are too long to be searched for a phrase."
-		return &readoptions.Failure{Category: event.ErrInvalid, Detail: detail, Cause: errors.New(detail)}
+		return &readoptions.Failure{Category: event.ErrInvalid, Detail: detail, Cause: errors.New("long rows")}
 	}
 
 	clause, _ := s.conditions(tenant, filter)
