@@ -29,9 +29,9 @@ type Config struct {
 // Part adds the elasticsearch feature, with the default configuration and the application's indexes. Elasticsearch is
 // used only if a URL is set.
 //
-// For lists, PostgreSQL still runs the searches that are sorted by a text field, because Elasticsearch does not know
-// the database's collation, and those that filter, sort or count by a uint64 field, because the index has only signed
-// integers. A client that must find its own change in a list can wait for the index in two ways:
+// For lists, PostgreSQL still runs the searches that are sorted by a text field, and those that filter, sort or count
+// by a uint64, a date or a decimal, because the index has neither that order of texts nor these types. A client that
+// must find its own change in a list can wait for the index in two ways:
 //
 //   - A search with the header Cqrs-After waits up to three seconds. If the index does not include the change by then,
 //     PostgreSQL runs the search, so the client finds its change in either case.

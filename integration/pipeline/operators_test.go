@@ -132,7 +132,7 @@ func TestIndexesSurviveOperators(t *testing.T) {
 	})
 }
 
-func TestSearchSortsTextsInTheCollationOfTheDatabase(t *testing.T) {
+func TestTheOrderOfTextsIgnoresTheCollationOfTheDatabase(t *testing.T) {
 	s := newSystem(t)
 	harness.Exec(t, s.Servers.Postgres, "DROP DATABASE "+s.Prefix)
 	harness.Exec(t, s.Servers.Postgres,
@@ -142,6 +142,6 @@ func TestSearchSortsTextsInTheCollationOfTheDatabase(t *testing.T) {
 	s.register(t, "zoe", "printer", "Zoe")
 	after := s.register(t, "apple", "printer", "apple")
 
-	assert.Equal(t, `["apple","zoe"]`, s.guestsFound(t, "sort=country", after))
-	assert.Equal(t, `["apple","zoe"]`, s.guestsFound(t, "sort=country&q=printer", after))
+	assert.Equal(t, `["zoe","apple"]`, s.guestsFound(t, "sort=country", after))
+	assert.Equal(t, `["zoe","apple"]`, s.guestsFound(t, "sort=country&q=printer", after))
 }

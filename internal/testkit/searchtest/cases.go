@@ -463,7 +463,7 @@ func compareFields(t *testing.T, side *Side) {
 			}
 		}
 
-		for _, by := range []string{"owner", "-owner"} { // the order depends on the server's locale
+		for _, by := range []string{"owner", "-owner"} {
 			got := side.pages(readstore.StateFilter{Sort: by, Limit: 2}, searchText)
 			if !slices.Equal(slices.Sorted(slices.Values(got)), ids) {
 				t.Errorf("%q by %s: %v", searchText, by, got)
