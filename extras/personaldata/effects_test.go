@@ -317,7 +317,7 @@ func TestErasureDoesNotChangeEffects(t *testing.T) {
 	t.Run("a subscriber that is behind gets the data, and queries do not", func(t *testing.T) {
 		program.mailIsDown.Store(true)
 		mustSend(ctx, t, s.App, hotel.Bookings, "b-2", bookingOf("d", "Dan"))
-		receipt := awaitPending(ctx, t, s.App, "d", "delivery mails")
+		receipt, _ := awaitPending(ctx, t, s.App, "d", "delivery mails")
 		assert.Equal(t, []string{"delivery mails"}, pendingOf(receipt))
 		want := []personaldata.ErasedStream{{Aggregate: "booking", ID: "b-2", RetainedKeys: 1}}
 		assert.Equal(t, want, receipt.Streams)
@@ -339,7 +339,7 @@ func TestErasureDoesNotChangeEffects(t *testing.T) {
 	awaitLiveKeys(t, s.App, "e", 0)
 
 	mustSend(ctx, t, s.App, hotel.Bookings, "b-4", bookingOf("g-0", "Host", companion("f", "Fay")))
-	receipt := awaitPending(ctx, t, s.App, "f", "reactor registrations")
+	receipt, _ := awaitPending(ctx, t, s.App, "f", "reactor registrations")
 	assert.Equal(t, []string{"reactor registrations"}, pendingOf(receipt))
 	assert.Equal(t, 1, receipt.Streams[0].RemainingKeys, "a saga that is under way must keep the data in its state")
 

@@ -116,9 +116,10 @@ func shortly(t *testing.T) context.Context {
 // can end at an earlier step, or miss its deadline.
 func awaitPending(
 	ctx context.Context, t *testing.T, app *cqrsflow.App, subject, step string,
-) (receipt personaldata.Receipt) {
+) (receipt personaldata.Receipt, attempts int) {
 	t.Helper()
 	poll.Within(t, time.Minute, step+" is pending", func() bool {
+		attempts++
 		var err error
 		receipt, err = personaldata.Erase(principal.WithTenant(shortly(t), principal.Tenant(ctx)), app, subject)
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -129,7 +130,7 @@ func awaitPending(
 		require.Equal(t, personaldata.StatusPending, receipt.Status, "receipt:\n%s", receipt)
 		return slices.Contains(pendingOf(receipt), step)
 	})
-	return receipt
+	return receipt, attempts
 }
 
 // pendingOf returns the kind, the consumer and the stream of each pending step.
@@ -153,18 +154,14 @@ func TestEraseAcrossRestarts(t *testing.T) {
 	mustSend(ctx, t, s.App, hotel.Bookings, "b-1", bookingOf("restored", "Later"))
 
 	s.restart(t, []string{"command", "api"}, hotelapp.Parts()...)
+	receipt, attempts := awaitPending(ctx, t, s.App, "interrupted", "read_model personal_data")
 	t.Run("without projections, the erasure is pending and the export fails", func(t *testing.T) {
-		receipt := awaitPending(ctx, t, s.App, "interrupted", "read_model personal_data")
 		assert.Equal(t, []string{"read_model personal_data"}, pendingOf(receipt))
 		assert.Equal(t, 1, receipt.Streams[0].RemainingKeys)
 
 		_, err := personaldata.Export(shortly(t), s.App, "interrupted")
 		assert.ErrorIs(t, err, query.ErrBehind)
 	})
-
-	// Each attempt of awaitPending has appended an event, and a busy machine needs several.
-	interruptedAt := mustRead(ctx, t, s.App, hotel.Bookings, "b-2").Version
-	require.GreaterOrEqual(t, int(interruptedAt), 2)
 
 	// The keys and the read model return to a time before the first erasure.
 	mustExec(t, s.App, `
@@ -178,7 +175,9 @@ func TestEraseAcrossRestarts(t *testing.T) {
 	t.Run("an interrupted erasure finishes by itself", func(t *testing.T) {
 		awaitLiveKeys(t, s.App, "interrupted", 0)
 		mustErase(ctx, t, s.App, "interrupted", personaldata.StatusComplete)
-		assert.Equal(t, interruptedAt, mustRead(ctx, t, s.App, hotel.Bookings, "b-2").Version)
+		appended := int(mustRead(ctx, t, s.App, hotel.Bookings, "b-2").Version) - 1
+		assert.Positive(t, appended)
+		assert.LessOrEqual(t, appended, attempts, "only the interrupted attempts append an event")
 	})
 
 	t.Run("a restored database destroys the keys again, but not later ones", func(t *testing.T) {

@@ -234,7 +234,7 @@ func TestSearchWaitsForTheHistory(t *testing.T) {
 	s.restart(t, nil, cqrsflow.Aggregate(earlier)) // a running process notices the pause only later
 	mustSend(ctx, t, s.App, earlier, "g-1", &hotelv1.Arrived{Name: name, Country: "home of " + name})
 	mustExec(t, s.App, `UPDATE cqrsflow_personal_data.keys SET recorded_time = now() - '30 days'::interval`)
-	receipt := awaitPending(ctx, t, s.App, "g-1", "read_model history")
+	receipt, _ := awaitPending(ctx, t, s.App, "g-1", "read_model history")
 	assert.Equal(t, []string{"read_model history"}, pendingOf(receipt))
 	assert.Zero(t, liveKeysOf(t, s.App, "g-1"), "the erasure must not wait for the search")
 
