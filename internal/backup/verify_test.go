@@ -122,9 +122,9 @@ func TestForgedBackupsAreRejected(t *testing.T) {
 		{"joined commands", replace(0, "{", `{"continued":true,`), "of another command"},
 		{"other partition", replace(0, `"tenant":"acme"`, `"tenant":"gone"`), "belongs to partition 1"},
 		{"invalid stream", replace(0, "course/go", "course/g o"), "g o"},
-		{"unknown member", replace(0, "data_base64", "data_base46"), "unknown field"},
+		{"unknown member", replace(0, "data_base64", "data_base46"), "unknown object member"},
 		{"undecodable data", replace(0, "CgJHbxBkGAU=", "////"), "cannot decode"},
-		{"text after the object", replace(0, "}", "}}"), "text after"},
+		{"text after the object", replace(0, "}", "}}"), "after top-level value"},
 		{"huge attributes", replace(0, `"open"`, `"`+strings.Repeat("x", 1<<20)+`"`), "its attributes"},
 		{"repeated command without events", func(f *forgery) {
 			f.edit(1, 1, func(l []string) []string { return append(l, l[0]) })
